@@ -2,13 +2,13 @@
 // volume and back, the same again unchanged, and how much memory it takes. The stack rests meanwhile, so both read the same bytes.
 import { spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ArchiveCatalog } from '../src/operations/archive/archives.ts';
-import { backup } from '../src/operations/archive/backup.ts';
-import { planRestore } from '../src/operations/archive/plan-restore.ts';
-import { restore } from '../src/operations/archive/restore.ts';
-import { deploy } from '../src/operations/deploy.ts';
-import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
-import { OperationContext } from '../src/operations/workbench.ts';
+import { ArchiveCatalog } from '../src/operations/archive/catalog.ts';
+import { backup } from '../src/operations/backup/backup.ts';
+import { OperationContext } from '../src/operations/context.ts';
+import { deploy } from '../src/operations/deploy/deploy.ts';
+import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
+import { planRestore } from '../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../src/operations/restore/restore.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 

@@ -1,11 +1,11 @@
 // A controller in a process of its own, for `memory.ts`: everything is real but the engine. Says on stdout what it takes, one JSON line.
 //   node bench/controller-process.ts REPOSITORY STATE-DIRECTORY STACK…
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openSimContainerEngine } from '../src/adapters/sim/runtime.ts';
-import { SimWorld } from '../src/adapters/sim/world.ts';
 import { HEAP_CHECK_INTERVAL_MS, keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
 import { openDependencies } from '../src/wire.ts';
+import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
+import { SimWorld } from '../test/sim/docker/world.ts';
 
 const [repository = '', stateDir = '', ...names] = process.argv.slice(2);
 const SWEEPS = 5;

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Controller } from '../src/controller/controller.ts';
-import { deploy } from '../src/operations/deploy.ts';
-import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
-import { OperationContext } from '../src/operations/workbench.ts';
+import { OperationContext } from '../src/operations/context.ts';
+import { deploy } from '../src/operations/deploy/deploy.ts';
+import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
 import { BenchFleet, composeOf, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 

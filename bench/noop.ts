@@ -1,10 +1,10 @@
 // The no-op reconcile: judge every stack from one look at the engine. Peer: `docker compose up -d` per stack, what a loop of scripts does.
 import { execFileSync } from 'node:child_process';
-import { openSimContainerEngine } from '../src/adapters/sim/runtime.ts';
-import { SimWorld } from '../src/adapters/sim/world.ts';
-import { deploy } from '../src/operations/deploy.ts';
-import type { EvaluatedStack } from '../src/operations/evaluated-stack.ts';
-import { needsWork, OperationContext } from '../src/operations/workbench.ts';
+import { needsWork, OperationContext } from '../src/operations/context.ts';
+import { deploy } from '../src/operations/deploy/deploy.ts';
+import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
+import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
+import { SimWorld } from '../test/sim/docker/world.ts';
 import { BenchFleet } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 

@@ -6,7 +6,7 @@ import { build } from 'vite';
 import { main, root } from './set-up.mjs';
 
 /** Beside the program, what tests start again and again in order to kill it. */
-const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/scenario/replicating-process.ts'];
+const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/operations/archive/replicating-process.ts'];
 
 await main(async () => {
   const folder = path.resolve(process.argv[2]);

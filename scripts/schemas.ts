@@ -1,7 +1,7 @@
 // Writes the published JSON Schemas from the kinds in core/spec; with --check only says which differ, and exits 1 then.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { getJsonSchema, getSchemaFileName, KINDS, type Kind } from '../src/core/spec/kind.ts';
+import { getJsonSchema, getSchemaFileName, KINDS, type Kind } from '../src/core/spec/kinds/registry.ts';
 
 const folder = join(import.meta.dirname, '..', 'schemas');
 const isCheck = process.argv.includes('--check');

@@ -59,9 +59,9 @@ async function main(): Promise<number> {
   const code = await runCli({
     io,
     argv,
-    rawObjects: async () => (await import('./adapters/git/raw-objects.ts')).createRawObjectSource(),
-    clone: async () => (await import('./adapters/git/clone.ts')).openCurrentClone(),
-    checkout: async (folder) => (await import('./adapters/git/checkout.ts')).openCheckout(folder),
+    rawObjects: async () => (await import('./adapters/git/objects/raw-objects.ts')).createRawObjectSource(),
+    clone: async () => (await import('./adapters/git/clone/clone.ts')).openCurrentClone(),
+    checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),
     bundled: async () => (await import('./wire.ts')).readBundledApps(),
     stop: stop.signal,
     forceStop: abort.signal,
@@ -103,7 +103,9 @@ async function open(
     );
   const { source, unsupported, pollMs, intervalMs, ...configured } = settings;
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
-  const { NO_SOURCE_HELP, NO_SOURCE, createUnconfiguredSource } = await import('./operations/unnamed-source.ts');
+  const { NO_SOURCE_HELP, NO_SOURCE, createUnconfiguredSource } = await import(
+    './operations/source/unconfigured-source.ts'
+  );
   if (source === null && needs !== 'state') {
     const { UsageError } = await import('./cli/command.ts');
     throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
@@ -111,7 +113,7 @@ async function open(
   const [{ openDependencies }, { App }, { SOURCE_KEY }] = await Promise.all([
     import('./wire.ts'),
     import('./surface.ts'),
-    import('./operations/lineage.ts'),
+    import('./operations/source/accept-revision.ts'),
   ]);
   // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
   // repository.

@@ -3,10 +3,10 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag, UsageError } from './cli/command.ts';
-import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from './core/archive/store-place.ts';
-import type { Controller } from './core/spec/controller.ts';
+import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from './core/archive/store-config.ts';
 import { parseDuration } from './core/spec/duration.ts';
-import { type DeployWindow, validateWindow } from './core/status/window.ts';
+import type { Controller } from './core/spec/kinds/controller.ts';
+import { type DeployWindow, validateWindow } from './core/status/deploy-window.ts';
 import { resolveAddress, resolveSource } from './source-settings.ts';
 import type { ArchiveOptions, DependencyOptions } from './wire.ts';
 
@@ -76,7 +76,7 @@ async function readConfigFile(path: string | undefined): Promise<Controller | nu
   }
   if (statSync(file).size > MAX_CONFIG_BYTES)
     throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
-  const { checkText } = await import('./core/spec/check.ts');
+  const { checkText } = await import('./core/spec/validate/check-document.ts');
   const text = readFileSync(file, 'utf8');
   const checked = checkText('Controller', basename(file), text);
   if (checked.value !== null) return checked.value;

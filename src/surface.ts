@@ -1,37 +1,27 @@
 // The application's use cases. They take plain input and return plain data, and never print or prompt.
 
 import { Controller, FLEET } from './controller/controller.ts';
-import { ReconcileTriggers } from './controller/nudges.ts';
+import { ReconcileTriggers } from './controller/reconcile-triggers.ts';
 import type { StackDiff } from './core/diff/change.ts';
-import { indexObserved } from './core/diff/index-observed.ts';
+import { indexObserved } from './core/diff/observed-index.ts';
 import { asFault, Fault } from './core/fault.ts';
 import type { HookPhase } from './core/hook/phase.ts';
 import { listRequiredStacks, orderStacks } from './core/plan/dependencies.ts';
 import { checkRenderedHooks } from './core/render/hooks.ts';
-import type { RequestSnapshot } from './core/request/life.ts';
+import type { RequestSnapshot } from './core/request/lifecycle.ts';
 import type { Diagnostic } from './core/spec/diagnostic.ts';
-import type { Request as SignedRequest } from './core/spec/request.ts';
+import type { Request as SignedRequest } from './core/spec/kinds/request.ts';
 import { stackNotDeployedFault, unknownStackFault } from './core/spec/unknown-stack.ts';
 import type { Applied, Attempt, Hold } from './core/state/applied.ts';
 import type { Desired } from './core/state/desired.ts';
-import type { RequestEvaluation } from './core/state/trust/request-evaluation.ts';
+import { computeStatus } from './core/status/compute-status.ts';
 import type { Condition, ConditionType } from './core/status/condition.ts';
 import type { HookRecord, RunRecord, StackEvent } from './core/status/event.ts';
 import type { Outcome } from './core/status/outcome.ts';
-import { computeStatus } from './core/status/settle.ts';
+import type { RequestEvaluation } from './core/trust/request/request-evaluation.ts';
 import type { Observer } from './engine/observer.ts';
-import { ArchiveCatalog, REQUEST_INTENT_PREFIX } from './operations/archive/archives.ts';
-import { backup, createBackupAction } from './operations/archive/backup.ts';
-import { type BackupStatus, getBackupStatus } from './operations/archive/backup-due.ts';
-import { backupGroup, type GroupBackupResult } from './operations/archive/backup-group.ts';
-import type { BackupResult } from './operations/archive/backup-record.ts';
+import { ArchiveCatalog, REQUEST_INTENT_PREFIX } from './operations/archive/catalog.ts';
 import type { ArchiveCopyResult } from './operations/archive/copy-archive.ts';
-import { validateBackupGlobs } from './operations/archive/data-holders.ts';
-import { type Discard, formatDiscard, formatDiscarded } from './operations/archive/discards.ts';
-import { drill } from './operations/archive/drill.ts';
-import { type DrillStatus, getDrillStatus } from './operations/archive/drill-due.ts';
-import type { LastDrill } from './operations/archive/drill-record.ts';
-import { abandonMove, getActiveMove } from './operations/archive/quiesce.ts';
 import {
   fetchFromReplica,
   listReplicaStatuses,
@@ -41,61 +31,84 @@ import {
   replicateAndRecord,
   requireReplica,
 } from './operations/archive/replicate.ts';
-import { listUnfinishedRestores } from './operations/archive/restore-record.ts';
 import { getSyntheticCommit } from './operations/archive/synthetic-commit.ts';
-import { type LifecycleAction, type LifecycleResult, runLifecycleAction } from './operations/by-hand.ts';
-import { deleteRequestStack, isTemporaryStack, listRequestStacks } from './operations/by-request.ts';
-import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from './operations/deploy.ts';
-import { planDeploy } from './operations/deploy-plan.ts';
-import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from './operations/evaluated-stack.ts';
-import type { FleetSnapshot } from './operations/fleet-at.ts';
-import { deleteUndeclaredStatus } from './operations/forget-undeclared.ts';
-import { type PrunePlan, planNamedPrune, planPrune } from './operations/gone.ts';
-import { findHandovers, type Handover } from './operations/handover.ts';
+import { backup, createBackupAction } from './operations/backup/backup.ts';
+import { backupGroup, type GroupBackupResult } from './operations/backup/backup-group.ts';
+import type { BackupResult } from './operations/backup/backup-record.ts';
+import { type BackupStatus, getBackupStatus } from './operations/backup/backup-schedule.ts';
+import { validateBackupGlobs } from './operations/backup/data-locations.ts';
+import { abandonMove, getActiveMove } from './operations/backup/quiesce.ts';
+import { needsWork, OperationContext } from './operations/context.ts';
+import type { Dependencies } from './operations/dependencies.ts';
+import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from './operations/deploy/deploy.ts';
+import { planDeploy } from './operations/deploy/deploy-plan.ts';
+import { previewRollback, type RollbackPreview } from './operations/deploy/preview-rollback.ts';
+import { recordAutomaticRollback, recordManualRollback } from './operations/deploy/rollback.ts';
+import { type HookPreview, previewHooks } from './operations/hooks/due-phases.ts';
+import { previewUninstall } from './operations/hooks/load-revision.ts';
+import { readHookLogs } from './operations/hooks/run-history.ts';
+import { runHookManually } from './operations/hooks/run-manually.ts';
+import { describeUnfinishedWork, findUnrestoredReplicas } from './operations/hooks/unfinished-work.ts';
+import { validateHookReferences } from './operations/hooks/validate-references.ts';
+import { isLocked, leaseName } from './operations/leases.ts';
+import { deleteUndeclaredStatus } from './operations/lifecycle/delete-undeclared-status.ts';
+import { isInInventory, listInventory, listUndeclared } from './operations/lifecycle/inventory.ts';
+import { type PrunePlan, planNamedPrune, planPrune } from './operations/lifecycle/prune-plan.ts';
+import {
+  formatResumedPhase,
+  listInterruptedStacks,
+  resumeInterruptedWork,
+} from './operations/lifecycle/resume-interrupted.ts';
+import { type ScaledService, scaleStack } from './operations/lifecycle/scale.ts';
+import { type LifecycleAction, type LifecycleResult, runLifecycleAction } from './operations/lifecycle/start-stop.ts';
+import {
+  describeLostHooks,
+  listOrphanedVolumes,
+  type OrphanedVolume,
+  uninstall,
+} from './operations/lifecycle/uninstall.ts';
+import type { ServiceFile } from './operations/mounted-files/ownership.ts';
+import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
+import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
 import {
   findCurrentHold,
   findPendingRestoreHold,
   listVisibleHolds,
   updateRestoreHolds,
-} from './operations/hold-now.ts';
-import { runHookManually } from './operations/hook-by-hand.ts';
-import { validateHookReferences } from './operations/hook-check.ts';
-import { previewUninstall } from './operations/hook-subject.ts';
-import { readHookLogs } from './operations/hooks/run-history.ts';
-import { describeUnfinishedWork, findUnrestoredReplicas } from './operations/hooks/unfinished-work.ts';
-import { type HookPreview, previewHooks } from './operations/hooks-of.ts';
-import type { Dependencies } from './operations/house.ts';
-import { isInInventory, listInventory, listUndeclared } from './operations/inventory.ts';
-import { isLocked, leaseName } from './operations/leases.ts';
-import { acceptRevision, checkAncestry } from './operations/lineage.ts';
-import { findRootStack } from './operations/load/stack-names.ts';
-import { maskModel } from './operations/mask-model.ts';
-import type { ServiceFile } from './operations/mounted-files/ownership.ts';
-import { type Resolution, resolveConflicts } from './operations/mounted-files/resolve-conflicts.ts';
-import { listAllServiceFiles } from './operations/mounted-files/roots.ts';
-import { findClaimConflicts, findInternalPortConflict } from './operations/ports-claimed.ts';
-import { previewRollback, type RollbackPreview } from './operations/preview-rollback.ts';
-import { isUnrestoredHold } from './operations/request-holds.ts';
-import { hideDeployedSecrets } from './operations/resolve/deployed-secrets.ts';
-import { InvalidStack } from './operations/resolve/invalid-stack.ts';
-import { recordAutomaticRollback, recordManualRollback } from './operations/rollback.ts';
-import { type ScaledService, scaleStack } from './operations/scale-stack.ts';
-import { getIdleOutcome, updateStackStatus } from './operations/settle-stack.ts';
-import { tolerateMissingKeys } from './operations/sops/decrypt.ts';
-import { formatResumedPhase, listInterruptedStacks, resumeInterruptedWork } from './operations/take-up.ts';
-import type { TrustSnapshot } from './operations/trust/look.ts';
+} from './operations/reconcile/current-hold.ts';
+import {
+  type EvaluatedStack,
+  listChangedStacks,
+  type StackEvaluation,
+} from './operations/reconcile/evaluated-stack.ts';
+import { findHandovers, type Handover } from './operations/reconcile/handover.ts';
+import { findClaimConflicts, findInternalPortConflict } from './operations/reconcile/port-and-name-conflicts.ts';
+import { isUnrestoredHold } from './operations/reconcile/request-holds.ts';
+import { deleteRequestStack, isTemporaryStack, listRequestStacks } from './operations/reconcile/request-stacks.ts';
+import { getIdleOutcome, updateStackStatus } from './operations/reconcile/update-status.ts';
 import {
   type RecordedSignature,
   readReceiptRequest,
   readReceiptSignatures,
-} from './operations/trust/request-record.ts';
-import type { RequestOperation } from './operations/trust/request-work.ts';
-import { listSignerComments, type SignerComment } from './operations/trust/spoken.ts';
-import { listRequestProgress, type RequestProgressItem } from './operations/trust/work-items.ts';
-import { describeLostHooks, listOrphanedVolumes, type OrphanedVolume, uninstall } from './operations/uninstall.ts';
-import { checkRevisionSignatures, getRevisionVerification } from './operations/unverified.ts';
-import { type SecretName, VaultService } from './operations/vault-desk.ts';
-import { needsWork, OperationContext } from './operations/workbench.ts';
+} from './operations/requests/read-receipt.ts';
+import type { RequestOperation } from './operations/requests/request-operation.ts';
+import { listRequestProgress, type RequestProgressItem } from './operations/requests/request-progress.ts';
+import { hideDeployedSecrets } from './operations/resolve/deployed-secrets.ts';
+import { InvalidStack } from './operations/resolve/invalid-stack.ts';
+import { maskModel } from './operations/resolve/mask-model.ts';
+import { drill } from './operations/restore/drill/drill.ts';
+import type { LastDrill } from './operations/restore/drill/drill-record.ts';
+import { type DrillStatus, getDrillStatus } from './operations/restore/drill/drill-schedule.ts';
+import { type Discard, formatDiscard, formatDiscarded } from './operations/restore/plan/discards.ts';
+import { listUnfinishedRestores } from './operations/restore/restore-record.ts';
+import { tolerateMissingKeys } from './operations/sops/decrypt.ts';
+import { acceptRevision, checkAncestry } from './operations/source/accept-revision.ts';
+import type { FleetSnapshot } from './operations/source/fleet-reader.ts';
+import { findRootStack } from './operations/source/stack-names.ts';
+import { checkRevisionSignatures, getRevisionVerification } from './operations/source/verify-revision.ts';
+import { listSignerComments, type SignerComment } from './operations/trust/signer-comments.ts';
+import type { TrustSnapshot } from './operations/trust/trust-snapshot.ts';
+import { type SecretName, VaultService } from './operations/vault-service.ts';
 import type { StoredActionLog } from './ports/hooks.ts';
 import type { Receipt } from './ports/ledger.ts';
 
@@ -429,7 +442,7 @@ export class App {
     }
     const isNew = ({ name }: StackEvaluation): boolean => !held.has(name) && this.deps.store.applied(name) === null;
     if (withoutData || !this.deps.trust?.anchor || !evaluations.some(isNew)) return held;
-    const { findPendingRestores } = await import('./operations/trust/awaited.ts');
+    const { findPendingRestores } = await import('./operations/requests/pending-restores.ts');
     const awaited = await findPendingRestores(this.deps, snapshot.revision.commit);
     for (const evaluation of evaluations) {
       const hold = isNew(evaluation) ? findPendingRestoreHold(this.deps, awaited, evaluation.name) : null;
@@ -911,7 +924,7 @@ export class App {
         (subject.length >= 6 && container.id.startsWith(subject)),
     );
     if (found.length === 0) throw new Fault('NOT_FOUND', `no container or stack with containers matches ${subject}`);
-    const { identifyCommitSigner } = await import('./operations/trust/deploy-gate.ts');
+    const { identifyCommitSigner } = await import('./operations/trust/verify-deploy.ts');
     return Promise.all(
       found.map(async (container) => {
         const applied = this.deps.store.allApplied().find((record) => record.project === container.project);
@@ -1007,13 +1020,13 @@ export class App {
   async #verifyTip(tip: string): Promise<void> {
     const { trust } = this.deps;
     if (!trust || trust.deploy === 'none') return;
-    const { verifyDeploy } = await import('./operations/trust/deploy-gate.ts');
+    const { verifyDeploy } = await import('./operations/trust/verify-deploy.ts');
     await verifyDeploy({ ...this.deps, trust: { ...trust, deploy: 'head' } }, await this.ctx.reader.read(tip), null);
   }
 
   /** Returns the anchor, the effective policy and any policy drift. Throws USAGE if no anchor is configured. */
   async trustStatus(): Promise<TrustSnapshot> {
-    const { loadTrustSnapshot } = await import('./operations/trust/look.ts');
+    const { loadTrustSnapshot } = await import('./operations/trust/trust-snapshot.ts');
     return loadTrustSnapshot(this.deps, await this.deps.source.fetch());
   }
 
@@ -1047,7 +1060,7 @@ export class App {
   }
 
   async #findDiscards(request: SignedRequest): Promise<readonly Discard[] | null> {
-    const { listRequestDiscards } = await import('./operations/trust/discards-of.ts');
+    const { listRequestDiscards } = await import('./operations/requests/request-discards.ts');
     try {
       return await listRequestDiscards(this.ctx, request, new AbortController().signal);
     } catch (error) {
@@ -1057,7 +1070,7 @@ export class App {
   }
 
   async #readStoredDiscards(id: string): Promise<readonly Discard[] | null> {
-    const { getStoredDiscards } = await import('./operations/trust/discards-of.ts');
+    const { getStoredDiscards } = await import('./operations/requests/request-discards.ts');
     return getStoredDiscards(this.deps, id);
   }
 
@@ -1300,6 +1313,6 @@ export class App {
   }
 }
 
-export type { ListedArchive } from './operations/archive/archives.ts';
+export type { ListedArchive } from './operations/archive/catalog.ts';
 export type { Handover, SecretName, StackDiff };
 export { FLEET, formatDiscard, formatDiscarded };

@@ -3,8 +3,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../src/cli/registry.ts';
-import { checkText } from '../src/core/spec/check.ts';
-import type { Kind } from '../src/core/spec/kind.ts';
+import type { Kind } from '../src/core/spec/kinds/registry.ts';
+import { checkText } from '../src/core/spec/validate/check-document.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');

@@ -3,7 +3,7 @@
 import { parseArgs } from 'node:util';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
-import type { Clone } from '../surface/clone-desk.ts';
+import type { Clone } from '../surface/clone-service.ts';
 import {
   type Command,
   type CommandContext,
@@ -14,7 +14,7 @@ import {
   type RequiredResources,
   UsageError,
 } from './command.ts';
-import { EXIT } from './exit.ts';
+import { EXIT } from './exit-codes.ts';
 import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
@@ -83,7 +83,7 @@ export async function runCli(options: CliOptions): Promise<number> {
     return code;
   } catch (error) {
     if (io.closed.aborted && !options.stop.aborted) return EXIT.done;
-    const { reportError } = await import('./say-error.ts');
+    const { reportError } = await import('./report-error.ts');
     return reportError(io, error);
   } finally {
     await (opened as Promise<OpenedApp> | null)?.then(

@@ -1,10 +1,10 @@
 // Runs scheduled backups, one at a time, and applies the `keep` policy after each.
 import { asFault, type Fault } from '../core/fault.ts';
-import { ArchiveCatalog } from '../operations/archive/archives.ts';
-import { backup } from '../operations/archive/backup.ts';
-import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/archive/backup-due.ts';
-import type { FleetSnapshot } from '../operations/fleet-at.ts';
-import type { OperationContext } from '../operations/workbench.ts';
+import { ArchiveCatalog } from '../operations/archive/catalog.ts';
+import { backup } from '../operations/backup/backup.ts';
+import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/backup/backup-schedule.ts';
+import type { OperationContext } from '../operations/context.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 
 /** How often the controller checks for due backups and drills. */
 export const BACKUP_CHECK_MS = 30_000;

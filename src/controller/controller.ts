@@ -1,8 +1,8 @@
 // The reconcile loop. Watches queue stack names, a resync evaluates all stacks, and a reconcile works on one.
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
-import type { ObservedIndex } from '../core/diff/index-observed.ts';
 import { matchesContainerId } from '../core/diff/namespaces.ts';
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import { listDeclaredDependencies } from '../core/plan/dependencies.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
@@ -10,61 +10,69 @@ import type { Hold } from '../core/state/applied.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Condition } from '../core/status/condition.ts';
+import { checkDeployWindows } from '../core/status/deploy-window.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { nextHealMs, recentHeals } from '../core/status/heal.ts';
+import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
 import type { Outcome, RevisionVerification } from '../core/status/outcome.ts';
-import { checkDeployWindows } from '../core/status/window.ts';
 import type { Observer } from '../engine/observer.ts';
-import { createBackupAction } from '../operations/archive/backup.ts';
-import { abandonInterruptedDrills } from '../operations/archive/drill.ts';
-import { listQuiescedStacks } from '../operations/archive/quiesce.ts';
-import { isRestoreRunning, resumeRestore } from '../operations/archive/restore.ts';
-import { listUnfinishedRestores, type RestoreRecord } from '../operations/archive/restore-record.ts';
-import { removeExpiredData } from '../operations/archive/retained-data.ts';
-import { listRequestStacks } from '../operations/by-request.ts';
-import { deploy } from '../operations/deploy.ts';
-import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../operations/evaluated-stack.ts';
-import type { FleetSnapshot } from '../operations/fleet-at.ts';
-import { deleteUndeclaredStatus } from '../operations/forget-undeclared.ts';
-import { planPrune } from '../operations/gone.ts';
-import { findHandovers, type Handover } from '../operations/handover.ts';
+import { createBackupAction } from '../operations/backup/backup.ts';
+import { listQuiescedStacks } from '../operations/backup/quiesce.ts';
+import { needsWork, OperationContext } from '../operations/context.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
+import { deploy } from '../operations/deploy/deploy.ts';
+import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
+import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
+import { isLocked, isLockedExclusively } from '../operations/leases.ts';
+import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
+import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
+import { isInInventory, listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
+import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import {
+  formatResumedPhase,
+  listInterruptedStacks,
+  resumeInterruptedWork,
+} from '../operations/lifecycle/resume-interrupted.ts';
+import { uninstall } from '../operations/lifecycle/uninstall.ts';
 import {
   findCurrentHold,
   findPendingRestoreHold,
   NO_PENDING_RESTORES,
   type PendingRestores,
   updateRestoreHolds,
-} from '../operations/hold-now.ts';
-import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
-import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
-import type { Dependencies } from '../operations/house.ts';
-import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/interrupted-runs.ts';
-import { isInInventory, listInventory, listUndeclared } from '../operations/inventory.ts';
-import { isLocked, isLockedExclusively } from '../operations/leases.ts';
+} from '../operations/reconcile/current-hold.ts';
+import {
+  type EvaluatedStack,
+  listChangedStacks,
+  type StackEvaluation,
+} from '../operations/reconcile/evaluated-stack.ts';
+import { findHandovers, type Handover } from '../operations/reconcile/handover.ts';
+import type { OutgoingStacks } from '../operations/reconcile/port-and-name-conflicts.ts';
+import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
+import { listRequestStacks } from '../operations/reconcile/request-stacks.ts';
+import { getIdleOutcome, readHealTimes, updateStackStatus } from '../operations/reconcile/update-status.ts';
+import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
+import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
+import { listUnfinishedRestores, type RestoreRecord } from '../operations/restore/restore-record.ts';
+import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import {
   acceptedKey,
   acceptRevision,
   checkAncestry,
   readRewrittenTip,
   recordRewrittenTip,
-} from '../operations/lineage.ts';
-import type { OutgoingStacks } from '../operations/ports-claimed.ts';
-import { isRestoredHold } from '../operations/request-holds.ts';
-import { recordAutomaticRollback } from '../operations/rollback.ts';
-import { getIdleOutcome, readHealTimes, updateStackStatus } from '../operations/settle-stack.ts';
-import { formatResumedPhase, listInterruptedStacks, resumeInterruptedWork } from '../operations/take-up.ts';
-import { uninstall } from '../operations/uninstall.ts';
-import { checkRevisionSignatures, getRevisionVerification } from '../operations/unverified.ts';
-import { needsWork, OperationContext } from '../operations/workbench.ts';
+} from '../operations/source/accept-revision.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { checkRevisionSignatures, getRevisionVerification } from '../operations/source/verify-revision.ts';
 import { BACKUP_CHECK_MS, BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
-import { ReconcileTriggers } from './nudges.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
+import { ReconcileTriggers } from './reconcile-triggers.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
+import { watchEngine } from './watch/engine.ts';
 import { poll } from './watch/poll.ts';
 import { findGitDirectory, watchPushes } from './watch/push.ts';
-import { watchEngine } from './watch/runtime.ts';
 import { WorkerSlots } from './worker-slots.ts';
 
 export interface ControllerOptions {
@@ -381,7 +389,7 @@ export class Controller {
     // An unreachable source or a rejected tip may hide the rejection of a request, so no request runs then.
     if (tip === undefined || !this.#isSourceCurrent || !this.#deps.trust?.anchor || this.#stop.signal.aborted) return;
     try {
-      const { runRequests } = await import('../operations/trust/run-requests.ts');
+      const { runRequests } = await import('../operations/requests/run-requests.ts');
       const busy = (stack: string) => this.#deploying.has(stack) || this.#recovering.has(stack);
       const { ran } = await runRequests(this.#ctx, tip, this.#abort.signal, busy, this.#options.log);
       const before = this.#pendingRestores;
@@ -396,7 +404,7 @@ export class Controller {
 
   async #loadPendingRestores(tip: string): Promise<void> {
     if (!this.#deps.trust?.anchor) return;
-    const { findPendingRestores, recordPendingRestores } = await import('../operations/trust/awaited.ts');
+    const { findPendingRestores, recordPendingRestores } = await import('../operations/requests/pending-restores.ts');
     this.#pendingRestores = await findPendingRestores(this.#deps, tip);
     recordPendingRestores(this.#deps, this.#pendingRestores);
   }
@@ -982,7 +990,7 @@ export class Controller {
   async #resumeRestores(): Promise<void> {
     const unfinished = listUnfinishedRestores(this.#deps);
     if (unfinished.length === 0) return;
-    const { buildRestoreOptions } = await import('../operations/trust/request-work.ts');
+    const { buildRestoreOptions } = await import('../operations/requests/request-operation.ts');
     const { signal } = this.#abort;
     for (const { id, plan } of unfinished.filter(
       (restore) => !isRestoreRunning(this.#deps, restore.id) && !this.#recovering.has(restore.plan.target),

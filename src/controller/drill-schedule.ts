@@ -1,8 +1,8 @@
 // Runs scheduled restore drills, one at a time. They touch no live stack, so they run alongside the reconciles.
 import { asFault } from '../core/fault.ts';
-import { cleanUpInterruptedDrills, drill } from '../operations/archive/drill.ts';
-import { isDrillDue, updateDrillBackoff } from '../operations/archive/drill-due.ts';
-import type { FleetSnapshot } from '../operations/fleet-at.ts';
+import { cleanUpInterruptedDrills, drill } from '../operations/restore/drill/drill.ts';
+import { isDrillDue, updateDrillBackoff } from '../operations/restore/drill/drill-schedule.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { BackupScheduleOptions } from './backup-schedule.ts';
 
 export class DrillSchedule {

@@ -2,7 +2,7 @@
 // backup.
 import { asFault } from '../core/fault.ts';
 import { isReplicaBehind, listReplicaStatuses, replicateAndRecord } from '../operations/archive/replicate.ts';
-import type { Dependencies } from '../operations/house.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
 export const REPLICA_CHECK_MS = 30_000;

@@ -1,6 +1,6 @@
 // Enforces the `ttl` of finished job containers.
 import type { Clock } from '../ports/clock.ts';
-import type { HookAdapters } from './on-runtime.ts';
+import type { HookAdapters } from './engine-ports.ts';
 
 /** Removes the finished job containers whose TTL has expired, for projects under `home`. Call it periodically. */
 export async function removeExpiredJobs(

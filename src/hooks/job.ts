@@ -1,8 +1,8 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
-import { replaceTokens } from '../core/render/token.ts';
-import type { LogLine } from '../ports/runtime.ts';
+import { replaceTokens } from '../core/render/secrets/token.ts';
+import type { LogLine } from '../ports/container-engine.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { isEngineOutage, retryDuringOutage } from './engine-outage.ts';
 import { type ActionContext, type ActionOutcome, done, failed, toCommandOutcome } from './outcome.ts';

@@ -1,6 +1,6 @@
 // Collects an action's redacted output, keeping only the head and tail of a long log, and parses its signals.
 import { MAX_OUTPUTS, readSignal } from '../core/hook/signal.ts';
-import type { LogLine } from '../ports/runtime.ts';
+import type { LogLine } from '../ports/container-engine.ts';
 
 const MAX_LINES = 2_000;
 const MAX_BYTES = 256 * 1024;

@@ -6,7 +6,7 @@ import { type Ending, OUTCOMES } from '../core/hook/chart.ts';
 import type { HookState } from '../core/hook/run-state.ts';
 import type { ActionRunner } from './action-runner.ts';
 import type { ActionOutcome } from './outcome.ts';
-import { restoreReplicaCounts } from './restore.ts';
+import { restoreReplicaCounts } from './restore-replicas.ts';
 import type { HookSession } from './session.ts';
 
 /**

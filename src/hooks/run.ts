@@ -7,7 +7,7 @@ import type { HookJournal } from '../ports/hooks.ts';
 import { ActionRunner } from './action-runner.ts';
 import { runMachine } from './machine.ts';
 import { ACTORS } from './registry.ts';
-import { restoreReplicaCounts } from './restore.ts';
+import { restoreReplicaCounts } from './restore-replicas.ts';
 import { type HookResult, toHookResult } from './result.ts';
 import { type HookDeps, HookSession } from './session.ts';
 

@@ -1,8 +1,8 @@
 // Leases allow one writer per stack. A heartbeat renews them during an operation, and they expire after a crash.
 import { Fault } from '../core/fault.ts';
 import type { Store } from '../ports/store.ts';
-import type { Dependencies } from './house.ts';
-import { closeRunsUnderLease } from './interrupted-runs.ts';
+import type { Dependencies } from './dependencies.ts';
+import { closeRunsUnderLease } from './lifecycle/interrupted-runs.ts';
 
 export const LEASE_MS = 30_000;
 

@@ -2,7 +2,7 @@
 // Every call stops its work when its signal aborts, and returns or throws only after the work has stopped.
 import type { ContainerJob, HttpCall } from '../core/hook/job.ts';
 import type { HookRun, HookState } from '../core/hook/run-state.ts';
-import type { LogLine } from './runtime.ts';
+import type { LogLine } from './container-engine.ts';
 
 export interface JobRequest {
   /** The container name, which is unique to this attempt. */

@@ -1,8 +1,8 @@
 // The durable trust state of a fleet, which no restore rolls back. It ensures that a request runs at most once.
 // Calls are synchronous, and each write is on disk (fsync) when it returns.
-import type { RequestSnapshot } from '../core/request/life.ts';
-import type { StoredPolicy } from '../core/state/trust/policy-chain.ts';
-import type { SpentFacts } from '../core/state/trust/request-evaluation.ts';
+import type { RequestSnapshot } from '../core/request/lifecycle.ts';
+import type { StoredPolicy } from '../core/trust/policy/policy-chain.ts';
+import type { SpentFacts } from '../core/trust/request/request-evaluation.ts';
 import type { SignedObject } from './source.ts';
 
 export interface Claim {

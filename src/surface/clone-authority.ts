@@ -1,13 +1,13 @@
 // Reads the trust anchor and the effective policy from a clone, without the controller's state.
 import { Fault } from '../core/fault.ts';
-import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../core/state/trust/anchor-hint.ts';
-import { getTrustHelp } from '../core/state/trust/authority.ts';
-import type { RawGitObject } from '../core/state/trust/judge.ts';
-import { type PolicyDrift, resolvePolicyChain, type StoredPolicy } from '../core/state/trust/policy-chain.ts';
-import { type PolicyFile, type PolicyVersion, policyPath } from '../core/state/trust/policy-file.ts';
-import { loadPolicySigners, type PolicySigners } from '../core/state/trust/policy-signers.ts';
-import { parseStatement } from '../core/state/trust/statement.ts';
-import type { TrustAnchor } from '../core/state/trust/trust-anchor.ts';
+import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../core/trust/anchor-hint.ts';
+import { getTrustHelp } from '../core/trust/authorisation-codes.ts';
+import { type PolicyDrift, resolvePolicyChain, type StoredPolicy } from '../core/trust/policy/policy-chain.ts';
+import { type PolicyFile, type PolicyVersion, policyPath } from '../core/trust/policy/policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from '../core/trust/policy/policy-signers.ts';
+import type { RawGitObject } from '../core/trust/signature/verify-signature.ts';
+import { parseStatement } from '../core/trust/statement.ts';
+import type { TrustAnchor } from '../core/trust/trust-anchor.ts';
 import type { Clone } from '../ports/clone.ts';
 
 /** These two limits are the controller's defaults, because a clone cannot see its configuration. */

@@ -1,12 +1,12 @@
 // Finds what a pull request changes in trust/, and whether those changes are allowed.
-import { ANCHOR_PATH, readAnchorHint } from '../core/state/trust/anchor-hint.ts';
+import { ANCHOR_PATH, readAnchorHint } from '../core/trust/anchor-hint.ts';
 import {
   describeTrustChanges,
   findTrustViolations,
   indexTrustFiles,
   listChangedTrustPaths,
   type TrustChange,
-} from '../operations/trust/clone-changes.ts';
+} from '../operations/trust/review-trust-changes.ts';
 import type { Clone, CloneFile } from '../ports/clone.ts';
 import {
   type CloneAuthority,

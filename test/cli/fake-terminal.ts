@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { type CliOptions, runCli } from '../../src/cli/cli.ts';
 import { Io } from '../../src/cli/io.ts';
 import { App } from '../../src/surface.ts';
-import type { SimEnvironment } from '../sim/sim-house.ts';
+import type { SimEnvironment } from '../sim/sim-environment.ts';
 
 export interface CliResult {
   readonly code: number;

@@ -2,11 +2,11 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { DirStore } from '../../src/adapters/archive/dir-store.ts';
-import { computeRestoreDigest, planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
+import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import { computeRestoreDigest, planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { windlass } from '../cli/fake-terminal.ts';
-import { never, RestoreWorld } from '../scenario/restore-world.ts';
+import { never, RestoreWorld } from '../sim/restore-world.ts';
 import { RELEASE, readGolden, unpackRelease } from './release.ts';
 
 const PINNED = JSON.parse(readFileSync(join(RELEASE, 'digests.json'), 'utf8'));

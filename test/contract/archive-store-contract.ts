@@ -1,10 +1,10 @@
 // The tests that every archive store must pass.
 import { createHash, randomBytes } from 'node:crypto';
 import { afterEach, expect, it } from 'vitest';
-import { canonicalBytes } from '../../src/core/archive/canonical.ts';
+import { canonicalBytes } from '../../src/core/archive/canonical-json.ts';
 import { encodeGroup, encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
-import type { ArchiveStore } from '../../src/ports/archive.ts';
+import type { ArchiveStore } from '../../src/ports/archive-store.ts';
 import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
 import { blobOf, payloadOf, SAMPLE_TEXTS, sampleGroup, sampleManifest } from '../core/archive/sample.ts';
 

@@ -2,13 +2,13 @@ import { chmod, mkdtemp, readFile, rm, unlink, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
-import { DirStore } from '../../src/adapters/archive/dir-store.ts';
-import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
-import { withRepository } from '../../src/adapters/archive/repository-store.ts';
-import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
-import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
-import { S3Double } from '../adapters/archive/s3-double.ts';
-import { SftpDouble } from '../adapters/archive/sftp-double.ts';
+import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
+import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
+import { S3Objects } from '../../src/adapters/archive/s3/s3-objects.ts';
+import { SftpObjects } from '../../src/adapters/archive/sftp/sftp-objects.ts';
+import { withRepository } from '../../src/adapters/archive/with-repository.ts';
+import { S3Double } from '../adapters/archive/s3/s3-double.ts';
+import { SftpDouble } from '../adapters/archive/sftp/sftp-double.ts';
 import { createS3Config, createSftpConfig } from '../adapters/archive/store-fixture.ts';
 import { type Harness, pathOf, testArchiveStore } from './archive-store-contract.ts';
 

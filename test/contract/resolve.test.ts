@@ -2,14 +2,14 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { openCompose } from '../../src/adapters/compose/plugin.ts';
+import { openCompose } from '../../src/adapters/docker/compose/commands.ts';
 import { run } from '../../src/adapters/process/run.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { evaluateEnvFile, withoutUnset } from '../../src/core/render/interpolation.ts';
-import { maskModel } from '../../src/operations/mask-model.ts';
 import { InvalidStack } from '../../src/operations/resolve/invalid-stack.ts';
-import type { Resolved } from '../../src/operations/resolve.ts';
-import { SimEnvironment } from '../sim/sim-house.ts';
+import { maskModel } from '../../src/operations/resolve/mask-model.ts';
+import type { Resolved } from '../../src/operations/resolve/resolver.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
 
 type Files = Record<string, string>;
 

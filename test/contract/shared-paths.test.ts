@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { createSharedPathCheck } from '../../src/adapters/compose/shared-paths.ts';
+import { createSharedPathCheck } from '../../src/adapters/docker/shared-paths.ts';
 
 function enterContainer(): string {
   const state = mkdtempSync(join(tmpdir(), 'wlt-shared-'));

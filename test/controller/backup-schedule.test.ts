@@ -3,13 +3,13 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { ArchiveCatalog } from '../../src/operations/archive/archives.ts';
-import { backup } from '../../src/operations/archive/backup.ts';
+import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
+import { backup } from '../../src/operations/backup/backup.ts';
+import { OperationContext } from '../../src/operations/context.ts';
 import { leaseName } from '../../src/operations/leases.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
 import { App } from '../../src/surface.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
-import { SimEnvironment } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

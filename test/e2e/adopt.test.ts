@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { sealSops } from '../adapters/secrets/seal-sops.ts';
+import { sealSops } from '../adapters/secrets/sops-encoder.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
 import { containersOf, docker, Fleet, until } from './fleet.ts';
 

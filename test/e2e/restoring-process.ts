@@ -1,12 +1,12 @@
 // Runs or resumes restore ID and prints its number of mutating calls. A TARGET other than STACK runs a recovery.
 // Arguments: STATE URL STACK TARGET ARCHIVE ID [KILL_AT]. The process sends itself SIGKILL before call KILL_AT.
 
-import { planRecover, type RecoverPlan } from '../../src/operations/archive/plan-recover.ts';
-import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { recover } from '../../src/operations/archive/recover.ts';
-import { restore, resumeRestore } from '../../src/operations/archive/restore.ts';
-import { getRestoreRecord } from '../../src/operations/archive/restore-record.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
+import { planRecover, type RecoverPlan } from '../../src/operations/restore/recover/plan-recover.ts';
+import { recover } from '../../src/operations/restore/recover/recover.ts';
+import { restore, resumeRestore } from '../../src/operations/restore/restore.ts';
+import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import { openDependencies } from '../../src/wire.ts';
 
 const [stateDir = '', url = '', stack = '', target = '', archive = '', id = '', killAt = 'Infinity'] =

@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/wire.ts';
-import { SigningFixture } from '../cli/trust-people.ts';
+import { SigningFixture } from '../cli/signing-fixture.ts';
 import { PROGRAM } from '../program.ts';
 import { containersOf, docker, inspect, sleep, until } from './fleet.ts';
 

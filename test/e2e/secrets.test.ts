@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { sealSops } from '../adapters/secrets/seal-sops.ts';
+import { sealSops } from '../adapters/secrets/sops-encoder.ts';
 import { containersOf, docker, Fleet, inspect } from './fleet.ts';
 
 const STACK = 'wlt-secrets';

@@ -1,7 +1,7 @@
 // The keycloak sequence, killed before and after every call and every journal write.
 import { describe, expect, it } from 'vitest';
 import type { HookResult } from '../../src/hooks/result.ts';
-import { FakeWorld } from './fake-world.ts';
+import { FakeWorld } from '../sim/hook-world.ts';
 
 const SEQUENCE = [
   { job: 'check' },

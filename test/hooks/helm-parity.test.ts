@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { PHASES } from '../../src/core/hook/phase.ts';
-import { SimEnvironment } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const TABLE = readFileSync(join(ROOT, 'src/hooks/README.md'), 'utf8');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { HookState } from '../../src/core/hook/run-state.ts';
 import { createHookJournal } from '../../src/hooks/journal.ts';
-import { RUN } from './fake-world.ts';
+import { RUN } from '../sim/hook-world.ts';
 
 function memory() {
   const values = new Map<string, string>();

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { REDACTED, Redactor } from '../../src/adapters/process/redact.ts';
 import { ActionLog } from '../../src/hooks/log.ts';
-import { stdoutLine } from './fake-world.ts';
+import { stdoutLine } from '../sim/hook-world.ts';
 
 function createLog(lines: Iterable<string>): ActionLog {
   const redactor = new Redactor();

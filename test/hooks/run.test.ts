@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { PHASES } from '../../src/core/hook/phase.ts';
 import { formatSetSignal, HALT } from '../../src/core/hook/signal.ts';
-import { encodeToken } from '../../src/core/render/token.ts';
+import { encodeToken } from '../../src/core/render/secrets/token.ts';
 import { resumeHooks, startHook } from '../../src/hooks/run.ts';
-import { FakeWorld, RUN } from './fake-world.ts';
+import { FakeWorld, RUN } from '../sim/hook-world.ts';
 
 const TIMED_OUT = expect.stringMatching(/^job work: timed out.* 30 s$/);
 const around = [{ scale: { app: 0 } }, { job: 'work' }, { scale: { app: 'ref+hook://previous' } }, { job: 'after' }];

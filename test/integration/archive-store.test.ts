@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { afterAll, describe } from 'vitest';
-import type { RemoteObjects } from '../../src/adapters/archive/remote-objects.ts';
-import { RemoteStore } from '../../src/adapters/archive/remote-store.ts';
-import type { S3Config } from '../../src/adapters/archive/s3-client.ts';
-import { S3Objects } from '../../src/adapters/archive/s3-objects.ts';
-import { fingerprintHostKey, pinHostKey } from '../../src/adapters/archive/sftp-host-key.ts';
-import type { SftpConfig } from '../../src/adapters/archive/sftp-link.ts';
-import { SftpObjects } from '../../src/adapters/archive/sftp-objects.ts';
+import type { RemoteObjects } from '../../src/adapters/archive/remote/remote-objects.ts';
+import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
+import type { S3Config } from '../../src/adapters/archive/s3/s3-client.ts';
+import { S3Objects } from '../../src/adapters/archive/s3/s3-objects.ts';
+import type { SftpConfig } from '../../src/adapters/archive/sftp/sftp-connection.ts';
+import { fingerprintHostKey, pinHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
+import { SftpObjects } from '../../src/adapters/archive/sftp/sftp-objects.ts';
 import { type Harness, MIB, pathOf, testArchiveStore } from '../contract/archive-store-contract.ts';
 import {
   findServerProgram,

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { resolveEngineHost } from '../../src/adapters/compose/host.ts';
+import { resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { type InstalledPackage, installPackage } from '../installed-package.ts';
 import { buildBaseImage } from './base-image.ts';
 

@@ -25,13 +25,13 @@ import { pipeline } from 'node:stream/promises';
 import tls from 'node:tls';
 import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { parseEngineAddress, resolveEngineHost } from '../../src/adapters/compose/host.ts';
+import { parseEngineAddress, resolveEngineHost } from '../../src/adapters/docker/api/endpoint.ts';
 import { openPayloads, type PayloadsOptions } from '../../src/adapters/payload/payloads.ts';
 import { run, spawnStream } from '../../src/adapters/process/run.ts';
 import { type TarEntry, TarListing } from '../../src/core/archive/tar-listing.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { PayloadFacts, PayloadReading, Payloads, PayloadTarget } from '../../src/ports/payloads.ts';
-import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/made-tar.ts';
+import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { docker, Fleet, sleep, until } from '../e2e/fleet.ts';
 
 const P = 'wlt-payload';

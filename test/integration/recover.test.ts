@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openSigningKey } from '../../src/adapters/archive/signing.ts';
-import type { Request } from '../../src/core/spec/request.ts';
-import { backupGroup } from '../../src/operations/archive/backup-group.ts';
-import { executeRequestOperation, planRequestOperation } from '../../src/operations/trust/request-work.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
+import type { Request } from '../../src/core/spec/kinds/request.ts';
+import { backupGroup } from '../../src/operations/backup/backup-group.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
 import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
 

@@ -9,12 +9,12 @@ import { buildTarCreateArguments } from '../../src/adapters/payload/tar-command.
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { backup } from '../../src/operations/archive/backup.ts';
-import { planRestore } from '../../src/operations/archive/plan-restore.ts';
-import { restore } from '../../src/operations/archive/restore.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
+import { backup } from '../../src/operations/backup/backup.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../../src/operations/restore/restore.ts';
 import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
-import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/made-tar.ts';
+import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { ensureRestic, fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 

@@ -1,8 +1,8 @@
 // Kills a restore or recovery at many points and checks that resuming it never mixes old and new data.
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { getRecoverRecord } from '../../src/operations/archive/recover.ts';
-import { getRestoreRecord } from '../../src/operations/archive/restore-record.ts';
+import { getRecoverRecord } from '../../src/operations/restore/recover/recover.ts';
+import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import { openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';

@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join, normalize } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { SigningFixture } from '../cli/trust-people.ts';
+import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, until } from '../e2e/fleet.ts';
 import { PROGRAM } from '../program.ts';
 

@@ -1,7 +1,7 @@
 // Leases between operations of one process, which the store cannot tell apart.
 import { afterEach, describe, expect, it } from 'vitest';
 import { acquireLeases, isLockedExclusively, leaseName } from '../../src/operations/leases.ts';
-import { SimEnvironment } from '../sim/sim-house.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const sims: SimEnvironment[] = [];
 afterEach(() => {

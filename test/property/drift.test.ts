@@ -1,9 +1,9 @@
 // Checks that one apply repairs any sequence of manual changes without touching data or external containers.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { DeployRun } from '../../src/operations/deploy-run.ts';
-import { deploySteps } from '../../src/operations/steps/registry.ts';
-import { SimEnvironment } from '../sim/sim-house.ts';
+import type { DeployRun } from '../../src/operations/deploy/deploy-run.ts';
+import { deploySteps } from '../../src/operations/deploy/steps/registry.ts';
+import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const compose = `services:
   web: {image: windlass-test/web:1, networks: {default: {aliases: [www]}, back: {}}, mem_limit: 64m}

@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { flattenActions, type HookAction } from '../../src/core/hook/action.ts';
 import type { HookState } from '../../src/core/hook/run-state.ts';
-import type { Action } from '../../src/core/spec/hooks.ts';
-import type { Job } from '../../src/core/spec/job.ts';
+import type { Action } from '../../src/core/spec/kinds/hooks.ts';
+import type { Job } from '../../src/core/spec/kinds/job.ts';
 import type { HookResult } from '../../src/hooks/result.ts';
-import { FakeWorld, type JobScript, RUN } from '../hooks/fake-world.ts';
+import { FakeWorld, type JobScript, RUN } from '../sim/hook-world.ts';
 
 const RUNS = 1_000;
 const SERVICES = ['a', 'b'] as const;

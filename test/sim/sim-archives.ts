@@ -2,17 +2,17 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { exportArchive, importArchive } from '../../src/adapters/archive/bak.ts';
-import { DirStore } from '../../src/adapters/archive/dir-store.ts';
+import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
+import { exportArchive, importArchive } from '../../src/adapters/archive/export-import.ts';
 import { openSigningKey, verifyManifestSignature } from '../../src/adapters/archive/signing.ts';
-import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/whole-file.ts';
+import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { TRUSTED_KEYS } from '../../src/operations/archive/archives.ts';
-import type { Dependencies } from '../../src/operations/house.ts';
-import { OperationContext } from '../../src/operations/workbench.ts';
-import type { ArchiveBackend } from '../../src/ports/archive-house.ts';
+import { TRUSTED_KEYS } from '../../src/operations/archive/catalog.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import type { ArchiveBackend } from '../../src/ports/archive-backend.ts';
 import type { PayloadSource, Payloads } from '../../src/ports/payloads.ts';
-import type { SimEnvironment } from './sim-house.ts';
+import type { SimEnvironment } from './sim-environment.ts';
 
 const sha256 = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex');
 const nameOf = (source: PayloadSource): string => (source.kind === 'volume' ? source.name : source.path);

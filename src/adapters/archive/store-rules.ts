@@ -10,7 +10,7 @@ import {
 } from '../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive.ts';
+import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
 import { forEachConcurrently } from './concurrency.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;

@@ -1,8 +1,8 @@
 // Wraps an archive store so that reads, as in a restore, fall back to its replicas. Writes, listings and removals use
 // only the primary store. An unreachable replica is reported as an error, never as missing data.
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive.ts';
-import type { Replica } from '../../ports/archive-house.ts';
+import type { Replica } from '../../ports/archive-backend.ts';
+import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 
 export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]): ArchiveStore {
   if (replicas.length === 0) return store;

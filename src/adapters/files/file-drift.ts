@@ -3,7 +3,7 @@ import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseLine } from '../../core/state/file-record.ts';
 import type { Files } from '../../ports/files.ts';
-import { getFileFingerprint, hasContent, hasMode } from './file-facts.ts';
+import { getFileFingerprint, hasContent, hasMode } from './file-fingerprint.ts';
 import { isAccessDenied } from './folder-entries.ts';
 
 const MAX_CACHE_ENTRIES = 100_000;

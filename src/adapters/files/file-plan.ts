@@ -5,7 +5,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite } from '../../ports/files.ts';
-import { formatFileRecord, getFileFingerprint, hashFileAsBlob, hasKind, hasMode } from './file-facts.ts';
+import { formatFileRecord, getFileFingerprint, hashFileAsBlob, hasKind, hasMode } from './file-fingerprint.ts';
 import { isAccessDenied, STAGED_FILE_NAME } from './folder-entries.ts';
 import { findChangedFiles, inspectPaths, type PathState } from './inspect-paths.ts';
 import type { OpenFolder } from './open-folder.ts';

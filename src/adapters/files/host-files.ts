@@ -4,7 +4,7 @@ import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
-import { hashFileAsBlob } from './file-facts.ts';
+import { hashFileAsBlob } from './file-fingerprint.ts';
 import { readUpTo } from './read-up-to.ts';
 
 export class LocalHostFiles implements HostFiles {

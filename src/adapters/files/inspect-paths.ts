@@ -2,7 +2,7 @@
 import type { BigIntStats } from 'node:fs';
 import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, Written } from '../../ports/files.ts';
-import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-facts.ts';
+import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-fingerprint.ts';
 import { isAccessDenied, statEntry } from './folder-entries.ts';
 import { OpenFolder } from './open-folder.ts';
 import { getBaseName, getParentPath, groupByFolder } from './tree-paths.ts';

@@ -8,7 +8,7 @@ import { isWithin } from '../../core/state/bind-mounts.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { Files, FileToWrite, Written } from '../../ports/files.ts';
 import { forEachConcurrently } from '../concurrency.ts';
-import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-facts.ts';
+import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-fingerprint.ts';
 import { type PlannedWrite, planFiles } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
 import {

@@ -2,11 +2,11 @@
 import { Fault } from '../../core/fault.ts';
 import type { CommitFacts } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
-import { parseCommitFacts, parseParentsLeniently } from './commit-reader.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import { toGitProcessFault } from './git-fault.ts';
 import { TAG_REFS } from './mirror.ts';
-import { isOid, type ObjectReader, requireOid } from './object-reader.ts';
+import { isOid, type ObjectReader, requireOid } from './objects/object-reader.ts';
+import { parseCommitFacts, parseParentsLeniently } from './objects/parse-commit.ts';
 
 export const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
 const MAX_TAGS = 10_000;

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { isOid } from './object-reader.ts';
+import { isOid } from './objects/object-reader.ts';
 
 export interface Repository {
   /** The directory that contains HEAD. */

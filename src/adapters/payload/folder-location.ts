@@ -2,7 +2,7 @@
 import { lstat, realpath } from 'node:fs/promises';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import type { PayloadLocation } from './way.ts';
+import type { PayloadLocation } from './transports/transport.ts';
 
 /** Resolves an existing folder, which must not be a symlink and must be inside `within`. */
 export async function locateFolder(path: string, within: string): Promise<PayloadLocation> {

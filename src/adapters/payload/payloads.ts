@@ -15,19 +15,19 @@ import type {
   ReadPayloadOptions,
   WritePayloadOptions,
 } from '../../ports/payloads.ts';
-import { openApiClient, toAbortFault } from '../compose/api-client.ts';
-import { buildDockerEnvironment, type Environment, resolveEngineHost } from '../compose/host.ts';
+import { openApiClient, toAbortFault } from '../docker/api/client.ts';
+import { buildDockerEnvironment, type Environment, resolveEngineHost } from '../docker/api/endpoint.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
-import { inspectDisk } from './disk.ts';
-import { openEngineApiTransport } from './engine-archive.ts';
+import { inspectDisk } from './disk-space.ts';
 import { locateFolder, resolveWithin } from './folder-location.ts';
-import { openHelperContainerTransport } from './helper-container.ts';
-import { findEngineDataRoot, openHostPathTransport } from './host-path.ts';
-import { STALL_TIMEOUT_MS, withStallTimeout } from './stall.ts';
-import { removeOrphanedHelpers } from './sweep-helpers.ts';
+import { removeOrphanedHelpers } from './helper-cleanup.ts';
+import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
+import { openEngineApiTransport } from './transports/engine-api.ts';
+import { openHelperContainerTransport } from './transports/helper-container.ts';
+import { findEngineDataRoot, openHostPathTransport } from './transports/host-path.ts';
+import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './transports/transport.ts';
 import { openVolumes } from './volumes.ts';
-import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './way.ts';
 import { compressZstd } from './zstd-stream.ts';
 
 export interface PayloadsOptions {

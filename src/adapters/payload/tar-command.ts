@@ -2,9 +2,9 @@
 // file or an unknown warning fails the backup.
 import { finished } from 'node:stream/promises';
 import { Fault, type FaultData } from '../../core/fault.ts';
-import { toAbortFault } from '../compose/api-client.ts';
+import { toAbortFault } from '../docker/api/client.ts';
 import type { StreamedChild } from '../process/run.ts';
-import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from './stall.ts';
+import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from './stall-timeout.ts';
 
 export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
 

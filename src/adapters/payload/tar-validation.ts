@@ -1,7 +1,7 @@
 // Measures the tar stream of a payload, and rejects unsafe entries and excess data.
 import { createHash } from 'node:crypto';
-import { ENTRY_LIMITS, EntryValidator, isEscapingSymlink } from '../../core/archive/entry-check.ts';
 import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/tar-listing.ts';
+import { ENTRY_LIMITS, EntryValidator, isEscapingSymlink } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PayloadSource, PayloadTarget, WritePayloadOptions } from '../../ports/payloads.ts';
 import { decompressZstd, payloadTooLargeFault } from './zstd-stream.ts';

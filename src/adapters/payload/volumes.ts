@@ -1,8 +1,8 @@
 // Inspects, creates and removes Docker volumes for backups and restores.
 import { Fault } from '../../core/fault.ts';
 import type { NewVolume, VolumeFacts } from '../../ports/payloads.ts';
-import type { ApiClient } from '../compose/api-client.ts';
-import { removeOwnerHelpers } from './sweep-helpers.ts';
+import type { ApiClient } from '../docker/api/client.ts';
+import { removeOwnerHelpers } from './helper-cleanup.ts';
 
 const DISK_USAGE_TIMEOUT_MS = 10 * 60_000;
 

@@ -1,5 +1,5 @@
 // Redacts known secret values from output. It does not detect secrets by pattern.
-import { escapeGoJson } from '../../core/render/token.ts';
+import { escapeGoJson } from '../../core/render/secrets/token.ts';
 
 export const REDACTED = '[redacted]';
 

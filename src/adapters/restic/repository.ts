@@ -10,10 +10,10 @@ import { Fault } from '../../core/fault.ts';
 import type { BlobRepository, BlobWriter, RepositoryPutResult } from '../../ports/blob-repository.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
 import { type HeldLock, tryLock } from '../archive/store-lock.ts';
+import { CleanupRecords } from './cleanup-records.ts';
 import { checkPrivateFile, readEnvironment } from './credential-files.ts';
 import { resticCancelledFault } from './output.ts';
 import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
-import { CleanupRecords } from './traces.ts';
 
 export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environment'> {
   /** A file of NAME=value lines for restic's storage backend. */

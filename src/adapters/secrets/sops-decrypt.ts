@@ -1,7 +1,7 @@
 // Decrypts whole SOPS files with the available age keys, and reports failures as Faults.
 import { isUtf8 } from 'node:buffer';
 import { Fault } from '../../core/fault.ts';
-import { isSecretValue } from '../../core/render/secret-values.ts';
+import { isSecretValue } from '../../core/render/secrets/secret-values.ts';
 import type { SopsFiles } from '../../ports/secret-providers.ts';
 import { decryptWithAge } from '../vault/age.ts';
 import { SopsError } from './sops-document.ts';

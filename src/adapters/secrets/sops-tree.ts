@@ -1,6 +1,6 @@
 // Parses the tree-shaped SOPS formats: YAML, JSON, and binary files, which sops wraps in JSON.
 import { isAlias, isMap, isScalar, isSeq, type ParsedNode, parseAllDocuments, type YAMLMap } from 'yaml';
-import { escapeGoJson } from '../../core/render/token.ts';
+import { escapeGoJson } from '../../core/render/secrets/token.ts';
 import {
   escapeStep,
   isEncryptedComment,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
-import { type Database, type Migration, openDatabase, type Query } from '../journal/database.ts';
+import { type Database, type Migration, openDatabase, type Query } from '../sqlite/database.ts';
 import { generateSecret } from './generate.ts';
 import type { AgeIdentitySource } from './identity.ts';
 import { checkKey, checkScope } from './names.ts';

@@ -1,11 +1,12 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
-import { formatInstant, type Request } from '../../core/spec/request.ts';
-import { describePolicyRule } from '../../core/state/trust/policy-words.ts';
-import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
-import type { RequestRules } from '../../core/state/trust/request-rules.ts';
-import { escapeInvisible } from '../../core/state/trust/unseen.ts';
+
+import { escapeInvisible } from '../../core/escape-text.ts';
+import { formatInstant, type Request } from '../../core/spec/kinds/request.ts';
+import { describePolicyRule } from '../../core/trust/policy/describe-policy.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import type { RequestRules } from '../../core/trust/request/request-rules.ts';
 import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { StatementResult } from '../../surface/clone-desk.ts';
+import type { StatementResult } from '../../surface/clone-service.ts';
 import type { Painter } from '../io.ts';
 import { LABEL_WIDTH } from './fault.ts';
 

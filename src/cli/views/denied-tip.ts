@@ -1,7 +1,8 @@
 // Explains why the latest commit was not accepted, what that blocks and how to fix it.
+
+import { toSafeLine } from '../../core/escape-text.ts';
 import type { Fault } from '../../core/fault.ts';
-import { AUTHORISATION_CODES, getTrustHelp } from '../../core/state/trust/authority.ts';
-import { toSafeLine } from '../../core/state/trust/unseen.ts';
+import { AUTHORISATION_CODES, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
 
 const CONDITION_REASONS: Readonly<Record<string, string>> = {
   HISTORY_REWRITTEN: 'HistoryRewritten',

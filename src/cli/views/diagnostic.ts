@@ -1,6 +1,7 @@
 // Formats diagnostics like compiler errors. They quote untrusted text, so invisible characters are escaped.
+
+import { escapeInvisible } from '../../core/escape-text.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
-import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import type { Painter } from '../io.ts';
 import { LABEL_WIDTH } from './fault.ts';
 

@@ -1,7 +1,7 @@
 // Formats hook sequences and the results of hook runs. Secrets appear as their references.
 import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
-import { replaceTokens } from '../../core/render/token.ts';
+import { replaceTokens } from '../../core/render/secrets/token.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';

@@ -1,7 +1,8 @@
 // Formats the report of `windlass init` and the commands that follow it.
+
+import { escapeInvisible } from '../../core/escape-text.ts';
 import type { InitReport } from '../../core/init/plan-init.ts';
 import type { SkippedFile } from '../../core/init/project.ts';
-import { escapeInvisible } from '../../core/state/trust/unseen.ts';
 import { formatPlace, plural } from './diagnostic.ts';
 
 function explainSkip({ reason, related }: SkippedFile): string {

@@ -1,7 +1,7 @@
 // Formats a request's state, its signatures, and how to fix the signatures that do not count.
-import { REMOVED_FROM_BRANCH } from '../../core/request/life.ts';
-import { getTrustHelp, type IgnoredCode } from '../../core/state/trust/authority.ts';
-import type { RequestEvaluation } from '../../core/state/trust/request-evaluation.ts';
+import { REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
+import { getTrustHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
 import { formatTable, oneLine } from './table.ts';

@@ -1,5 +1,5 @@
 // Formats tables: pads columns to their widest cell and truncates rows to the terminal width.
-import { escapeInvisible } from '../../core/state/trust/unseen.ts';
+import { escapeInvisible } from '../../core/escape-text.ts';
 
 /** Colours a cell after it has been padded. */
 export type PaintCell = (cell: string, column: number, row: readonly string[]) => string;

@@ -1,10 +1,10 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
+import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
+import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
-import { mapOf, oneOf, Port, strict } from '../spec/scalar.ts';
-import { QUIESCE } from '../spec/stack.ts';
-import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical.ts';
+import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
 import type { PayloadRecord, ResticLocation } from './payload.ts';
 import { checkArchivePath } from './safe-path.ts';
 import { findSchemaError } from './schema-check.ts';

@@ -1,6 +1,6 @@
 // Orders the stacks of a group recovery, providers first. The planner handles providers outside the group.
 import { Fault } from '../fault.ts';
-import { formatCycle, sortIntoLayers } from '../render/integrate.ts';
+import { formatCycle, sortIntoLayers } from '../plan/layers.ts';
 
 export interface RecoverEdge {
   readonly consumer: string;

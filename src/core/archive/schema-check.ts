@@ -1,7 +1,7 @@
 // Validates archive data against a schema. Stops at the first error, because the input is untrusted.
 import type { ValidateFunction } from 'ajv/dist/2020.js';
 import type { TSchema } from 'typebox';
-import { compileValidator } from '../spec/validator.ts';
+import { compileValidator } from '../spec/validate/validator.ts';
 
 const compiled = new WeakMap<TSchema, ValidateFunction>();
 

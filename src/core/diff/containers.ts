@@ -3,7 +3,7 @@ import type { Desired, DesiredService } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { DiffInput } from './context.ts';
-import type { ObservedIndex } from './index-observed.ts';
+import type { ObservedIndex } from './observed-index.ts';
 
 export const RUNNING = new Set(['running', 'restarting', 'paused']);
 

@@ -3,7 +3,7 @@ import type { Applied } from '../state/applied.ts';
 import type { Desired, MountedContent } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, Change, Repair } from './change.ts';
-import type { ObservedIndex } from './index-observed.ts';
+import type { ObservedIndex } from './observed-index.ts';
 
 export interface DiffInput {
   readonly desired: Desired;

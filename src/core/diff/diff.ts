@@ -8,9 +8,9 @@ import type { Cause, Change, Repair, Situation, StackDiff } from './change.ts';
 import { identifyContainer, listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { isOnlyRehashed } from './fields.ts';
-import { findObservedImage, type ObservedIndex } from './index-observed.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks } from './networks.ts';
+import { findObservedImage, type ObservedIndex } from './observed-index.ts';
 import { diffService, restartDependents } from './services.ts';
 import { diffVolumes, findReplacedVolumes } from './volumes.ts';
 

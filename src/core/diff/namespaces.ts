@@ -2,7 +2,7 @@
 import type { DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { ServiceContext } from './context.ts';
-import type { ObservedIndex } from './index-observed.ts';
+import type { ObservedIndex } from './observed-index.ts';
 
 /** Whether the container still refers to a removed container of its parent service. The engine does not report this. */
 export function hasLostParent({ kept }: ServiceContext, { detail }: ObservedContainer, parent: string): boolean {

@@ -2,7 +2,7 @@
 import type { Desired } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal, type NetworkDiff } from './context.ts';
-import type { ObservedIndex } from './index-observed.ts';
+import type { ObservedIndex } from './observed-index.ts';
 
 export function diffNetworks(
   desired: Desired,

@@ -5,9 +5,9 @@ import type { Cause, FieldChange } from './change.ts';
 import { hashEquals, isFinished } from './containers.ts';
 import type { ServiceContext } from './context.ts';
 import { diffFields, isOnlyRehashed } from './fields.ts';
-import { findObservedImage } from './index-observed.ts';
 import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostParent, isExternalReplaced } from './namespaces.ts';
+import { findObservedImage } from './observed-index.ts';
 
 export function findRecreateReason(
   context: ServiceContext,

@@ -2,7 +2,7 @@
 import type { Desired } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal } from './context.ts';
-import type { ObservedIndex } from './index-observed.ts';
+import type { ObservedIndex } from './observed-index.ts';
 
 export function diffVolumes(desired: Desired, index: ObservedIndex, add: AddChange, warnings: string[]): void {
   const used = new Set(desired.services.flatMap((service) => service.volumes));

@@ -1,5 +1,5 @@
 // Defines the hook actions, numbered and with defaults applied. They are stored as JSON and contain no secret values.
-import { replaceTokens } from '../render/token.ts';
+import { replaceTokens } from '../render/secrets/token.ts';
 import { formatDuration } from '../spec/duration.ts';
 import type { HttpCall, JobSpec } from './job.ts';
 

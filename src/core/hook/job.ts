@@ -1,7 +1,7 @@
 // Applies defaults to a validated `<name>.job.yaml`. Secrets remain placeholders until the job runs.
 import { parseDuration } from '../spec/duration.ts';
-import type { Job as Declared } from '../spec/job.ts';
-import { splitCommand } from './words.ts';
+import type { Job as Declared } from '../spec/kinds/job.ts';
+import { splitCommand } from './split-command.ts';
 
 export interface HttpCall {
   readonly url: string;

@@ -1,9 +1,9 @@
 // Merges the app's and the stack's hook actions into one numbered sequence, sorted by weight, with defaults applied.
 import { parseDuration } from '../spec/duration.ts';
-import { checkActionPhase, type Action as Declared, getActionVerb, type HookPhase } from '../spec/hooks.ts';
+import { checkActionPhase, type Action as Declared, getActionVerb, type HookPhase } from '../spec/kinds/hooks.ts';
 import { type ConditionTest, DEFAULT_TIMEOUT_MS, describeAction, type HookAction, type ScaleTarget } from './action.ts';
 import { type JobSpec, normalizeJobEnvironment, toHttpCall } from './job.ts';
-import { splitCommand } from './words.ts';
+import { splitCommand } from './split-command.ts';
 
 /** The default timeout of a sleep exceeds its duration by at least this much. */
 const SLEEP_SLACK_MS = 10_000;

@@ -1,11 +1,11 @@
 // Reads the Compose files of a checkout far enough to tell projects from fragments. Compose itself interprets them later.
 
 import { evaluateEnvFile } from '../render/interpolation.ts';
-import { isRemote, type Reference, scanCompose } from '../spec/compose-scan.ts';
-import { parseDocuments } from '../spec/document.ts';
 import { splitEnvList } from '../spec/dotenv.ts';
+import { isRemote, type Reference, scanCompose } from '../spec/load/compose/scan.ts';
 import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-names.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
+import { parseDocuments } from '../spec/yaml.ts';
 import type { Checkout } from './checkout.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 

@@ -1,7 +1,8 @@
 // Chooses the `discover` entries of fleet.yaml.
-import { Fleet } from '../spec/fleet.ts';
+
 import { matchGlob } from '../spec/glob.ts';
-import { Glob } from '../spec/scalar.ts';
+import { Glob } from '../spec/kinds/common.ts';
+import { Fleet } from '../spec/kinds/fleet.ts';
 import { asMap } from './compose-files.ts';
 
 const MAX_ENTRIES = Number(asMap(Fleet.properties.discover).maxItems);

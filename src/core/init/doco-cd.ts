@@ -1,8 +1,8 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
-import { type Parsed, parseDocuments } from '../spec/document.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname, isBelow, join, resolvePath } from '../spec/repository-path.ts';
+import { type Parsed, parseDocuments } from '../spec/yaml.ts';
 import { getUrlTail } from './checkout.ts';
 import { asMap, type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { isExample } from './find-projects.ts';

@@ -1,9 +1,9 @@
 // Deploy order between stacks: declared dependencies, and those that follow from shared networks and volumes.
-import type { ObservedIndex } from '../diff/index-observed.ts';
+import type { ObservedIndex } from '../diff/observed-index.ts';
 import { hashProject } from '../render/config-hash.ts';
-import { findCycleThrough, sortIntoLayers } from '../render/integrate.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
+import { findCycleThrough, sortIntoLayers } from './layers.ts';
 
 export interface Dependency {
   readonly stack: string;

@@ -11,8 +11,8 @@ import { LABELS } from '../state/labels.ts';
 import { HASH_RECIPE, hashProject } from './config-hash.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext, ServiceExtension } from './project-context.ts';
-import { findSecretValues } from './secret-values.ts';
-import { findTokens } from './token.ts';
+import { findSecretValues } from './secrets/secret-values.ts';
+import { findTokens } from './secrets/token.ts';
 
 const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
 

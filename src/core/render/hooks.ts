@@ -4,11 +4,13 @@ import { flattenActions, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, toJobSpec } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
 import { type Diagnostic, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
-import { type Action, checkHookUrl, type HookPhase } from '../spec/hooks.ts';
-import type { Job } from '../spec/job.ts';
+import { WITHOUT_CONTROLS } from '../spec/kinds/common.ts';
+import { type Action, checkHookUrl, type HookPhase } from '../spec/kinds/hooks.ts';
+import type { Job } from '../spec/kinds/job.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import { join } from '../spec/repository-path.ts';
-import { WITHOUT_CONTROLS } from '../spec/scalar.ts';
+import { readAppBackup } from './app/render-app.ts';
+import { renderTemplate } from './app/template.ts';
 import {
   buildTemplateContext,
   type SecretRef,
@@ -16,10 +18,8 @@ import {
   type StacksByName,
   type TemplateContextError,
   tokenizeSecret,
-} from './context.ts';
-import { readAppBackup } from './render.ts';
-import { renderTemplate } from './template.ts';
-import { replaceTokens } from './token.ts';
+} from './app/template-context.ts';
+import { replaceTokens } from './secrets/token.ts';
 
 export interface RenderedHooks {
   /** Empty when there are errors. */

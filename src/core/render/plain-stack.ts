@@ -1,6 +1,6 @@
 // Turns the settings of a Stack document into inputs for a plain Compose project.
 import type { LoadedStack } from '../spec/loaded.ts';
-import { type SecretRef, type SecretTokenizer, tokenizeValue } from './context.ts';
+import { type SecretRef, type SecretTokenizer, tokenizeValue } from './app/template-context.ts';
 
 /**
  * Builds a Compose override, as JSON, with the ports and replicas of a Stack document. Returns null if it sets neither.

@@ -1,6 +1,6 @@
 // Advances a request through its lifecycle. This file loads XState, so only code that changes requests imports it.
 import { createMachine, transition } from 'xstate';
-import type { RequestEvaluation } from '../state/trust/request-evaluation.ts';
+import type { RequestEvaluation } from '../trust/request/request-evaluation.ts';
 import {
   isReachable,
   REQUEST_CHART,
@@ -8,7 +8,7 @@ import {
   type RequestEvent,
   type RequestSnapshot,
   type RequestState,
-} from './life.ts';
+} from './lifecycle.ts';
 
 const machine = createMachine(REQUEST_CHART);
 

@@ -1,7 +1,7 @@
 // Matches the globs of the backup settings against volumes and mounted folders.
 
-import type { Backup, BackupConfig } from './backup.ts';
 import { matchGlob } from './glob.ts';
+import type { Backup, BackupConfig } from './kinds/backup.ts';
 
 /** A volume or mounted folder that a backup glob can match. */
 export type BackupDataSource =

@@ -3,6 +3,7 @@
 import { buildAppStack } from './load/app-stack.ts';
 import { Apps } from './load/apps.ts';
 import { assembleFleet } from './load/assemble.ts';
+import type { Reading } from './load/batch-reads.ts';
 import { buildComposeStack } from './load/compose-stack.ts';
 import { type LoadCache, LoadContext } from './load/context.ts';
 import { discoverStacks } from './load/discover.ts';
@@ -12,7 +13,6 @@ import { keepDeployedNames } from './load/names.ts';
 import { checkTimezone, resolveSettings } from './load/settings.ts';
 import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
 import type { LoadInput, Loading } from './loaded.ts';
-import type { Reading } from './together.ts';
 
 export type { LoadCache };
 

@@ -1,10 +1,10 @@
 // The loader's input and output: the validated, unrendered stacks of a commit, with diagnostics for the invalid ones.
 
 import type { Listing, TreeEntry } from '../state/listing.ts';
-import type { BackupConfig } from './backup.ts';
-import type { Extension } from './compose-scan.ts';
 import type { Diagnostic, Place } from './diagnostic.ts';
-import type { Job } from './job.ts';
+import type { BackupConfig } from './kinds/backup.ts';
+import type { Job } from './kinds/job.ts';
+import type { Extension } from './load/compose/scan.ts';
 
 /** A document's text, or why there is none. */
 export type Text =

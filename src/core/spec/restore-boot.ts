@@ -1,5 +1,5 @@
 // Decides whether a restored stack boots once or twice.
-import type { Backup } from './backup.ts';
+import type { Backup } from './kinds/backup.ts';
 
 export const BOOTS = ['single', 'double'] as const;
 export type BootKind = (typeof BOOTS)[number];

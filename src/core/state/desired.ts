@@ -1,6 +1,6 @@
 // The desired state of a stack at one revision, resolved by Compose and hashed. It contains no secrets, so it can be
 // stored. The full Compose `Model` may contain secrets and is kept only in memory.
-import type { MountSource } from '../render/mount-sources.ts';
+import type { MountSource } from '../render/mounts/mount-sources.ts';
 
 export interface Resources {
   /** 0 means unlimited. */

@@ -1,7 +1,7 @@
 // Computes the five conditions other than Ready from the facts and the result of the matching status rule.
 import type { Condition, Reason } from './condition.ts';
 import { shortenRevision } from './format-condition.ts';
-import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal.ts';
+import { HEAL_WINDOW_MS, PERSISTENT_HEALS } from './heal-backoff.ts';
 import type { Requeue, StatusFacts } from './outcome.ts';
 
 export interface ConditionValue {

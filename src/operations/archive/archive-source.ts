@@ -3,10 +3,10 @@
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
-import type { ArchiveStore } from '../../ports/archive.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
 import {

@@ -1,8 +1,8 @@
 // Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
 import { type BlobRef, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { asFault } from '../../core/fault.ts';
-import type { ArchiveStore } from '../../ports/archive.ts';
-import type { ArchiveBackend } from '../../ports/archive-house.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 
 /** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
 const COPY_CONCURRENCY = 3;

@@ -3,10 +3,10 @@
 import { type ParsedArchive, readManifest } from '../../core/archive/manifest.ts';
 import type { RecoverEdge } from '../../core/archive/recover-order.ts';
 import { Fault } from '../../core/fault.ts';
-import type { ArchiveStore } from '../../ports/archive.ts';
-import type { ArchiveBackend } from '../../ports/archive-house.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { Payloads } from '../../ports/payloads.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 export async function readArchiveBlob(
   archives: ArchiveStore,

@@ -2,11 +2,11 @@
 import { readManifest } from '../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
-import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive.ts';
-import type { Replica } from '../../ports/archive-house.ts';
-import type { Dependencies } from '../house.ts';
+import type { Replica } from '../../ports/archive-backend.ts';
+import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
-import { damagedKey } from './proof.ts';
+import { damagedKey } from './verification-records.ts';
 
 /** Tracks consecutive replication failures. */
 export interface FailingReplica {

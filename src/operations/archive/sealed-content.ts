@@ -1,6 +1,6 @@
 // Encrypts and decrypts one host file of an archive, to the same recipients as its vault values.
 import { Fault } from '../../core/fault.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 /** Redacting a shorter value would garble unrelated output. */
 const MIN_SECRET_LENGTH = 6;

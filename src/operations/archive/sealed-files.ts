@@ -1,9 +1,9 @@
 // Collects the env, secret, config and Compose files that a stack takes from the host, and keeps them out of unencrypted payloads.
 import { join } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
-import { listMountSources } from '../../core/render/mount-sources.ts';
-import type { HookSubject } from '../hook-subject.ts';
-import type { Dependencies } from '../house.ts';
+import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { HookSubject } from '../hooks/load-revision.ts';
 import { leavesRepository } from '../overlay/paths.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../resolve/paths.ts';
 import { sealContent } from './sealed-content.ts';

@@ -1,6 +1,6 @@
 // Reads the backup settings that a stack's app declares.
-import { readAppBackup as readBackup } from '../../core/render/render.ts';
-import type { Backup } from '../../core/spec/backup.ts';
+import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
+import type { Backup } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 

@@ -1,11 +1,11 @@
 // Wires a hook run to its stack's engine, secrets, journal and runtime refs.
 import { Fault } from '../../core/fault.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
-import type { SecretRef } from '../../core/render/context.ts';
-import { findTokens, replaceTokens } from '../../core/render/token.ts';
+import type { SecretRef } from '../../core/render/app/template-context.ts';
+import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
+import { createHookPorts } from '../../hooks/engine-ports.ts';
 import { createHookJournal } from '../../hooks/journal.ts';
-import { createHookPorts } from '../../hooks/on-runtime.ts';
 import type { HookDeps } from '../../hooks/run.ts';
 import { createClusterResolver } from '../../refs/cluster.ts';
 import { createDnsResolver } from '../../refs/dns.ts';
@@ -13,13 +13,13 @@ import { resolveHookRef } from '../../refs/hook.ts';
 import { createNodeResolver } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
 import { createStackResolver as stackRefs } from '../../refs/stack.ts';
-import { isOneShot } from '../hook-check.ts';
-import { type HookSubject, loadModelAtRevision } from '../hook-subject.ts';
-import { listInventory } from '../inventory.ts';
+import type { OperationContext } from '../context.ts';
+import { listInventory } from '../lifecycle/inventory.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
-import type { Resolved } from '../resolve.ts';
-import { openSecrets } from '../secrets.ts';
-import type { OperationContext } from '../workbench.ts';
+import type { Resolved } from '../resolve/resolver.ts';
+import { openSecrets } from '../resolve/secrets.ts';
+import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
+import { isOneShot } from './validate-references.ts';
 
 /**
  * Builds the dependencies for a run whose commit can no longer be read or resolved. They can count, stop and start

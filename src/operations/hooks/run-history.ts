@@ -6,7 +6,7 @@ import type { HookRecord } from '../../core/status/event.ts';
 import { createHookJournal } from '../../hooks/journal.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
-import type { OperationContext } from '../workbench.ts';
+import type { OperationContext } from '../context.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {

@@ -1,16 +1,16 @@
 // Runs one hook phase, or the pre and post phases around an operation.
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
-import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/situation.ts';
+import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
-import type { HookSubject } from '../hook-subject.ts';
-import { renderPhaseActions } from '../hooks-of.ts';
+import type { OperationContext } from '../context.ts';
 import { getStacksDir } from '../resolve/paths.ts';
-import type { OperationContext } from '../workbench.ts';
 import type { CompletedPhases } from './completed-phases.ts';
+import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';
+import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
 import { NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
 

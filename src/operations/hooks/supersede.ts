@@ -2,9 +2,9 @@
 import { isPrePhase } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { selectActiveHold } from '../active-holds.ts';
-import type { FleetSnapshot } from '../fleet-at.ts';
-import type { OperationContext } from '../workbench.ts';
+import type { OperationContext } from '../context.ts';
+import { selectActiveHold } from '../reconcile/active-holds.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 export const NEWER_REVISION_MESSAGE = 'a newer revision arrived';
 export const SUSPENDED_MESSAGE = 'the stack was suspended';

@@ -2,9 +2,9 @@
 import { Fault } from '../../core/fault.ts';
 import { createHookJournal } from '../../hooks/journal.ts';
 import { toHookResult } from '../../hooks/result.ts';
-import { getQuiesceCause, listQuiescedStacks } from '../archive/quiesce.ts';
+import { getQuiesceCause, listQuiescedStacks } from '../backup/quiesce.ts';
+import type { OperationContext } from '../context.ts';
 import { isLocked } from '../leases.ts';
-import type { OperationContext } from '../workbench.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {

@@ -5,7 +5,7 @@ import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mo
 import type { Desired } from '../../core/state/desired.ts';
 import { isUpToDate, parseLine } from '../../core/state/file-record.ts';
 import type { FileConflict, FilesInput } from '../../ports/files.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { type FileRoot, listFileRoots } from './roots.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 

@@ -5,7 +5,7 @@ import { findWritableTargets, isWithin, listServiceMounts } from '../../core/sta
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
 

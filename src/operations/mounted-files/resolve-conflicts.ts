@@ -3,12 +3,12 @@
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
-import type { EvaluatedStack, StackEvaluation } from '../evaluated-stack.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { acquireLeases, isLocked } from '../leases.ts';
+import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import { editedKey } from '../reconcile/evaluator.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
-import { editedKey } from '../survey.ts';
 import { type Conflict, findConflicts } from './conflicts.ts';
 import { listFileRoots } from './roots.ts';
 import { getSavedDir } from './tracked-files.ts';

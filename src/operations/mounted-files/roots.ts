@@ -1,6 +1,6 @@
 // The folders that hold tracked files of a stack. Conflict detection, `get` and `resolve` cover all of them.
 import type { FilesInput, Written } from '../../ports/files.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { openOverlayRoot } from '../overlay/tracked-files.ts';
 import { listServiceFiles, type ServiceFile } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';

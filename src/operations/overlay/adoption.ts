@@ -2,13 +2,13 @@
 import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
-import { listDeclaredMounts } from '../../core/render/mount-targets.ts';
+import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { addGenerationCopies, getGeneration } from '../archive/generations.ts';
-import type { EvaluatedStack } from '../evaluated-stack.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
+import { addGenerationCopies, getGeneration } from '../restore/data-generations.ts';
 import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 

@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { isKeepFile, trackedBelow } from './paths.ts';
 
 export interface LocalDataQuery {

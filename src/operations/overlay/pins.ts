@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Desired } from '../../core/state/desired.ts';
 import type { MountSourceInfo } from '../../ports/host-files.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 export interface Pin {
   /** The absolute path of the mount source. */

@@ -3,7 +3,7 @@ import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { type Pin, readPins, wasReplacedByEmptyDirectory } from './pins.ts';

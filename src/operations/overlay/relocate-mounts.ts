@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mount-sources.ts';
+import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { getProjectPath, getTreeDir } from '../resolve/paths.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';

@@ -1,7 +1,7 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
 import { Fault } from '../../core/fault.ts';
 import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { type Pin, wasReplacedByEmptyDirectory } from './pins.ts';
 
 const OVERLAY_KEY = 'overlay';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { getSavedDir } from '../mounted-files/tracked-files.ts';

@@ -1,18 +1,18 @@
 // The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
 
 import { createHash } from 'node:crypto';
+import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
-import type { SecretRef } from '../../core/render/render.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
-import { fingerprintSecrets, type SecretFingerprints } from '../secrets.ts';
 import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
+import { stageInputs } from './inputs/stage-inputs.ts';
 import { getProjectDir } from './paths.ts';
 import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
-import { stageInputs } from './stage-inputs.ts';
+import { fingerprintSecrets, type SecretFingerprints } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
 const RESOLVE_VERSION = 8;

@@ -1,12 +1,12 @@
 // Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
 import { relative } from 'node:path';
-import { isDockerIgnored } from '../../core/render/dockerignore.ts';
-import { listUsedPaths, type UsedPath } from '../../core/render/used-paths.ts';
+import { isDockerIgnored } from '../../core/render/mounts/dockerignore.ts';
+import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
 import { basename, isBelow } from '../../core/spec/repository-path.ts';
-import { describeUntraced } from './input-files.ts';
+import { describeUntraced } from './inputs/input-files.ts';
+import type { Scratch } from './inputs/scratch.ts';
 import { getProjectPath, getStacksDir, pathWithin } from './paths.ts';
 import type { Resolution } from './resolution.ts';
-import type { Scratch } from './scratch.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
 export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {

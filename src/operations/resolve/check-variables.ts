@@ -1,9 +1,9 @@
 // Reports variables that are unset or have no effect.
 import { resolve } from 'node:path';
-import { listUsedPaths } from '../../core/render/used-paths.ts';
+import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
 import { formatUnset } from '../../core/state/desired.ts';
+import type { UnsetMount } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
-import type { UnsetMount } from './stage-inputs.ts';
 
 export const SET_VARIABLE_HELP =
   'set it in `vars` of stack.yaml or in a .env in git or the overlay, or give it a default';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
-import { checkMountTargets } from '../../core/render/mount-targets.ts';
+import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
@@ -11,9 +11,9 @@ import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
+import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
+import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
-import { fillScratch, replaceScratch, type Scratch } from './scratch.ts';
-import { type StagedInputs, stageInputs } from './stage-inputs.ts';
 import { MODEL_REWRITES } from './stages.ts';
 
 /** Returns the final model, with the paths of the project folder and with secret references still as tokens. */

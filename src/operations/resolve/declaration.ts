@@ -1,10 +1,10 @@
 // What a stack's declaration adds to its files before Compose runs. Secret references are still tokens.
 
+import { renderApp, type SecretRef } from '../../core/render/app/render-app.ts';
 import { buildStackOverride, buildStackVariables } from '../../core/render/plain-stack.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import { renderApp, type SecretRef } from '../../core/render/render.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { FleetSnapshot } from '../fleet-at.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { InvalidStack } from './invalid-stack.ts';
 
 export interface Declaration {

@@ -1,6 +1,6 @@
 // Registers a deployed stack's secrets for redaction, for commands that print its output without planning it.
 import { Fault } from '../../core/fault.ts';
-import type { OperationContext } from '../workbench.ts';
+import type { OperationContext } from '../context.ts';
 import { InvalidStack } from './invalid-stack.ts';
 
 export async function hideDeployedSecrets({ deps, reader, resolver }: OperationContext, name: string): Promise<void> {

@@ -2,23 +2,23 @@
 
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
+import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { buildDesired } from '../../core/render/desired.ts';
 import { extractEnvironment } from '../../core/render/label-override.ts';
-import { maskFields } from '../../core/render/private-values.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
-import type { SecretRef } from '../../core/render/render.ts';
-import { findSecretValues, isSecretValue } from '../../core/render/secret-values.ts';
-import { substituteSecrets } from '../../core/render/substitute-secrets.ts';
-import { encodeToken, findTokens, replaceTokens } from '../../core/render/token.ts';
+import { maskFields } from '../../core/render/secrets/private-values.ts';
+import { findSecretValues, isSecretValue } from '../../core/render/secrets/secret-values.ts';
+import { substituteSecrets } from '../../core/render/secrets/substitute-secrets.ts';
+import { encodeToken, findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
-import { addGenerationCopies } from '../archive/generations.ts';
 import { requireOverlay } from '../overlay/setting.ts';
-import { fingerprintSecrets, type OpenedSecrets, openSecrets, type SecretFingerprints } from '../secrets.ts';
+import { addGenerationCopies } from '../restore/data-generations.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
 import { type Declaration, renderDeclaration } from './declaration.ts';
 import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
+import { fingerprintSecrets, type OpenedSecrets, openSecrets, type SecretFingerprints } from './secrets.ts';
 
 type Variables = Readonly<Record<string, string>>;
 

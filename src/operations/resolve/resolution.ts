@@ -6,12 +6,12 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { HostFileStat } from '../../ports/host-files.ts';
-import type { FleetSnapshot } from '../fleet-at.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { UNREADABLE } from './host-watch.ts';
+import { TrackedFiles } from './inputs/tracked-files.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
 import { getTreeDir } from './paths.ts';
-import { TrackedFiles } from './tracked-files.ts';
 
 /** A file outside git that a stack needs. */
 export interface HostFile {

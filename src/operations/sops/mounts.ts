@@ -8,7 +8,7 @@ import {
   jobVolumesKey,
   unescapeDollars,
   withDecryptedMounts,
-} from '../../core/render/decrypted-mounts.ts';
+} from '../../core/render/mounts/decrypted-mounts.ts';
 import type { DecryptedFile } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import { listContainerJobs } from '../mounted-files/stack-mounts.ts';

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { DecryptedFile, Desired } from '../../core/state/desired.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 export const MAX_ENCRYPTED_BYTES = 8 * 1024 * 1024;
 

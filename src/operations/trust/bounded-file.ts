@@ -1,6 +1,6 @@
 // Reads a policy or request file from git with a size limit.
 import { Fault } from '../../core/fault.ts';
-import type { Dependencies } from '../house.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 /** The size limit for policy and request files. */
 const MAX_FILE_BYTES = 1024 * 1024;

@@ -3,9 +3,9 @@
 import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
-import { readPolicy } from '../../core/state/trust/policy-file.ts';
-import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/state/trust/request-file.ts';
-import type { Dependencies } from '../house.ts';
+import { readPolicy } from '../../core/trust/policy/policy-file.ts';
+import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 const isDocument = (path: string): boolean =>

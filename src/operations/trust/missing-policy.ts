@@ -1,8 +1,6 @@
 // Detects a signed policy version that was removed or modified, so that a push cannot roll back a new controller's
 // policy.
 
-import { createPolicyDrift, type PolicyDrift } from '../../core/state/trust/policy-chain.ts';
-import { hashFileBytes, type PolicyVersion, policyPath } from '../../core/state/trust/policy-file.ts';
 import {
   findApprovedSuccessors,
   findPolicySignatures,
@@ -11,10 +9,12 @@ import {
   type PolicySignature,
   parsePolicySuccessor,
   type SuccessorSignature,
-} from '../../core/state/trust/policy-signatures.ts';
-import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
-import type { Dependencies } from '../house.ts';
-import { readFileAtStatement, readStatementBatches, type StatementEntry } from './scan.ts';
+} from '../../core/trust/policy/historical-signatures.ts';
+import { createPolicyDrift, type PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
+import { hashFileBytes, type PolicyVersion, policyPath } from '../../core/trust/policy/policy-file.ts';
+import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { readFileAtStatement, readStatementBatches, type StatementEntry } from './statement-index.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;

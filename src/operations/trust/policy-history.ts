@@ -1,15 +1,15 @@
 // Finds the policy version in effect at each commit, so that a permission is only usable after the commit that grants
 // it.
 import { createHash } from 'node:crypto';
-import { type PolicyVersion, policyPath, readPolicy } from '../../core/state/trust/policy-file.ts';
 import {
   findPolicySignatures,
   meetsPolicyThresholds,
   type PolicySignature,
-} from '../../core/state/trust/policy-signatures.ts';
-import type { Dependencies } from '../house.ts';
+} from '../../core/trust/policy/historical-signatures.ts';
+import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
+import type { Dependencies } from '../dependencies.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
-import { readStatementsUpToLimit } from './scan.ts';
+import { readStatementsUpToLimit } from './statement-index.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;

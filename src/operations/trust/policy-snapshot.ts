@@ -1,12 +1,12 @@
 // Determines the policy in effect at a branch tip and stores it in the ledger.
 import { Fault } from '../../core/fault.ts';
-import { type PolicyChain, resolvePolicyChain, type StoredPolicy } from '../../core/state/trust/policy-chain.ts';
-import { hashFileBytes, type PolicyFile, parsePolicyPath } from '../../core/state/trust/policy-file.ts';
-import type { TrustAnchor } from '../../core/state/trust/trust-anchor.ts';
+import { type PolicyChain, resolvePolicyChain, type StoredPolicy } from '../../core/trust/policy/policy-chain.ts';
+import { hashFileBytes, type PolicyFile, parsePolicyPath } from '../../core/trust/policy/policy-file.ts';
+import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { Dependencies } from '../house.ts';
-import { descendsFrom } from '../lineage.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { descendsFrom } from '../source/accept-revision.ts';
 import { OVERSIZED_FILE, readBoundedFile } from './bounded-file.ts';
 import { findMissingPolicy } from './missing-policy.ts';
 import {
@@ -17,7 +17,7 @@ import {
   type StatementEntry,
   type StatementScan,
   scanStatements,
-} from './scan.ts';
+} from './statement-index.ts';
 
 /** Limits how many policy versions are read at once. The next snapshot continues from there. */
 const MAX_VERSIONS = 32;

@@ -1,15 +1,15 @@
 // Shared fixtures for archive store tests: streams, error capture and test servers.
 import { afterEach, beforeEach } from 'vitest';
-import type { RemoteStore } from '../../../src/adapters/archive/remote-store.ts';
-import type { S3Config } from '../../../src/adapters/archive/s3-client.ts';
-import { pinHostKey } from '../../../src/adapters/archive/sftp-host-key.ts';
-import type { SftpConfig } from '../../../src/adapters/archive/sftp-link.ts';
+import type { RemoteStore } from '../../../src/adapters/archive/remote/remote-store.ts';
+import type { S3Config } from '../../../src/adapters/archive/s3/s3-client.ts';
+import type { SftpConfig } from '../../../src/adapters/archive/sftp/sftp-connection.ts';
+import { pinHostKey } from '../../../src/adapters/archive/sftp/sftp-host-key.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import type { ArchiveStore } from '../../../src/ports/archive.ts';
+import type { ArchiveStore } from '../../../src/ports/archive-store.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
-import { ACCESS_KEY, type S3Double, SECRET_KEY } from './s3-double.ts';
-import { type SftpDouble, USER } from './sftp-double.ts';
+import { ACCESS_KEY, type S3Double, SECRET_KEY } from './s3/s3-double.ts';
+import { type SftpDouble, USER } from './sftp/sftp-double.ts';
 
 export async function* chunksOf(...chunks: (string | Uint8Array)[]): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield Buffer.from(chunk as string);

@@ -4,11 +4,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DirStore } from '../../../src/adapters/archive/dir-store.ts';
+import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { withReplicas } from '../../../src/adapters/archive/with-replicas.ts';
 import { encodeManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import type { ArchiveStore } from '../../../src/ports/archive.ts';
+import type { ArchiveStore } from '../../../src/ports/archive-store.ts';
 import { SAMPLE_TEXTS, sampleManifest } from '../../core/archive/sample.ts';
 import { catchFaultCode, chunksOf, readAll } from './store-fixture.ts';
 

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { RealClock } from '../../../src/adapters/clock/real-clock.ts';
-import { SimulatedClock } from '../../../src/adapters/clock/simulated-clock.ts';
+import { SimulatedClock } from '../../sim/simulated-clock.ts';
 
 describe('the real clock', () => {
   const clock = new RealClock();

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeEach, expect } from 'vitest';
 import { RealClock } from '../../../src/adapters/clock/real-clock.ts';
-import { DEFAULT_SOURCE_LIMITS, openSource, type SourceOptions } from '../../../src/adapters/git/repository.ts';
+import { DEFAULT_SOURCE_LIMITS, openSource, type SourceOptions } from '../../../src/adapters/git/git-source.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Source } from '../../../src/ports/source.ts';
 

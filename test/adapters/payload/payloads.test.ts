@@ -32,7 +32,7 @@ import type {
   Payloads,
   PayloadTarget,
 } from '../../../src/ports/payloads.ts';
-import { buildTar, buildTarBlocks, END, file, folder, type TarEntrySpec } from './made-tar.ts';
+import { buildTar, buildTarBlocks, END, file, folder, type TarEntrySpec } from './tar-builder.ts';
 
 interface FakeVolume {
   readonly Options?: Record<string, string>;

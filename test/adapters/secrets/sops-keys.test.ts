@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it } from 'vitest';
 import { sopsFiles } from '../../../src/adapters/secrets/sops-decrypt.ts';
-import { sealSops } from './seal-sops.ts';
+import { sealSops } from './sops-encoder.ts';
 
 const [key, otherKey] = [await generateX25519Identity(), await generateX25519Identity()];
 const { text } = await sealSops({ password: 'hunter2' }, { recipients: [await identityToRecipient(key)] });

@@ -3,7 +3,7 @@ import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createSopsSecretProvider } from '../../../src/adapters/secrets/sops.ts';
 import type { Listing } from '../../../src/core/state/listing.ts';
-import { type Clear, type SealOptions, sealSops, sealValue } from './seal-sops.ts';
+import { type Clear, type SealOptions, sealSops, sealValue } from './sops-encoder.ts';
 
 let identity: string;
 let recipient: string;

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { canonicalBytes } from '../../../src/core/archive/canonical.ts';
+import { canonicalBytes } from '../../../src/core/archive/canonical-json.ts';
 import {
   computeArchiveId,
   encodeGroup,

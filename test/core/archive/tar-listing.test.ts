@@ -16,7 +16,7 @@ import {
   folder,
   padding,
   type TarEntrySpec,
-} from '../../adapters/payload/made-tar.ts';
+} from '../../adapters/payload/tar-builder.ts';
 
 function list(tar: Buffer, pieces: readonly number[] = [tar.length]): { entries: TarEntry[]; summary: TarSummary } {
   const entries: TarEntry[] = [];

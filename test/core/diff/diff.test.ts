@@ -3,7 +3,7 @@ import type { DiffInput } from '../../../src/core/diff/context.ts';
 import { diffStack } from '../../../src/core/diff/diff.ts';
 import { formatChange } from '../../../src/core/plan/format.ts';
 import type { ContainerDetail, ObservedContainer } from '../../../src/core/state/observed.ts';
-import { applied, container, desired, NO_LIMITS, observed, service } from './world.ts';
+import { applied, container, desired, NO_LIMITS, observed, service } from './builders.ts';
 
 const diff = (overrides: Partial<DiffInput> = {}) =>
   diffStack({

@@ -4,7 +4,7 @@ import type { Statechart } from '../../../src/core/hook/chart.ts';
 import { CHART_ACTIONS, CHART_GUARDS, checkChart, compileHookChart } from '../../../src/core/hook/compile.ts';
 import { renderMermaid } from '../../../src/core/hook/mermaid.ts';
 import { planActions } from '../../../src/core/hook/plan-actions.ts';
-import type { Action } from '../../../src/core/spec/hooks.ts';
+import type { Action } from '../../../src/core/spec/kinds/hooks.ts';
 
 const compileActions = (list: Action[], actors: readonly string[] = ACTION_KINDS): Statechart =>
   compileHookChart({

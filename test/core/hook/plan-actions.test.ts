@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { flattenActions } from '../../../src/core/hook/action.ts';
 import { toJobSpec } from '../../../src/core/hook/job.ts';
 import { findDeclaredPath, planActions } from '../../../src/core/hook/plan-actions.ts';
-import type { Action } from '../../../src/core/spec/hooks.ts';
-import type { Job } from '../../../src/core/spec/job.ts';
+import type { Action } from '../../../src/core/spec/kinds/hooks.ts';
+import type { Job } from '../../../src/core/spec/kinds/job.ts';
 
 const job = (name: string, more: Partial<Job> = {}) =>
   [name, toJobSpec(name, { apiVersion: 'windlass/v1', kind: 'Job', service: 'app', ...more } as Job)] as const;

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { chooseDiscoverGlobs } from '../../../src/core/init/discover-globs.ts';
 import { planInit } from '../../../src/core/init/plan-init.ts';
-import { checkText } from '../../../src/core/spec/check.ts';
 import { matchGlobs } from '../../../src/core/spec/glob.ts';
+import { checkText } from '../../../src/core/spec/validate/check-document.ts';
 
 type Files = Record<string, string>;
 const WEB = 'services:\n  web: { image: nginx }\n';

@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 
 const MODULES = [
-  '../../../src/adapters/journal/ledger.ts',
+  '../../../src/adapters/sqlite/ledger.ts',
   '../../../src/surface.ts',
-  '../../../src/operations/trust/awaited.ts',
+  '../../../src/operations/requests/pending-restores.ts',
   '../../../src/core/request/transitions.ts',
 ];
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { DeployedStack, LoadedFleet, LoadInput } from '../../../src/core/spec/loaded.ts';
-import { type Content, type Files, loadFiles } from './commit.ts';
+import { type Content, type Files, loadFiles } from './load-files.ts';
 
 const compose = 'services:\n  web:\n    image: web\n';
 const stack = (body: string): string => `apiVersion: windlass/v1\nkind: Stack\n${body}`;

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Place } from '../../../src/core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
-import { type Content, type Files, listDiagnosticLines, loadFiles, readFolderFiles } from './commit.ts';
+import { type Content, type Files, listDiagnosticLines, loadFiles, readFolderFiles } from './load-files.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const compose = 'services:\n  web:\n    image: web\n';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { backoffMs } from '../../../src/core/status/backoff.ts';
-import { nextHealMs, recentHeals } from '../../../src/core/status/heal.ts';
+import { nextHealMs, recentHeals } from '../../../src/core/status/heal-backoff.ts';
 
 describe('backoff', () => {
   it('doubles from a second to five minutes', () => {

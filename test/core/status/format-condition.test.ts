@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { computeStatus } from '../../../src/core/status/compute-status.ts';
 import type { Condition } from '../../../src/core/status/condition.ts';
 import {
   formatAge,
@@ -7,7 +8,6 @@ import {
   formatState,
 } from '../../../src/core/status/format-condition.ts';
 import type { Outcome } from '../../../src/core/status/outcome.ts';
-import { computeStatus } from '../../../src/core/status/settle.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');
 const buildConditions = (

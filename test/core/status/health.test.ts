@@ -1,7 +1,7 @@
 // Which containers affect the health of a service.
 import { describe, expect, it } from 'vitest';
 import { assessHealth } from '../../../src/core/status/health.ts';
-import { container, desired, service } from '../diff/world.ts';
+import { container, desired, service } from '../diff/builders.ts';
 
 const replica = (number: number, overrides: Parameters<typeof container>[0] = {}) =>
   container({ id: `c${number}`, name: `shop-web-${number}`, number, ...overrides });

@@ -2,9 +2,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
-import { loadPolicySigners, type PolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
-import { formatStatement, type StatementClaims, verifyStatement } from '../../../src/core/state/trust/statement.ts';
+import { loadPolicySigners, type PolicySigners } from '../../../src/core/trust/policy/policy-signers.ts';
+import type { RawGitObject } from '../../../src/core/trust/signature/verify-signature.ts';
+import { formatStatement, type StatementClaims, verifyStatement } from '../../../src/core/trust/statement.ts';
 import {
   buildPolicy,
   DAY,
@@ -16,8 +16,8 @@ import {
   REF,
   requestBytes,
   SKEW,
-} from './court.ts';
-import { Material } from './material.ts';
+} from './authorisation-fixtures.ts';
+import { Material } from './signature-fixtures.ts';
 
 const m = new Material();
 afterAll(() => m.close());

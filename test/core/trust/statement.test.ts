@@ -1,11 +1,11 @@
 // Tests the format and position of statement trailers, and signer verification.
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { AUTHORISATION_CODES, getTrustHelp } from '../../../src/core/state/trust/authority.ts';
-import type { RawGitObject } from '../../../src/core/state/trust/judge.ts';
-import type { PolicyVersion } from '../../../src/core/state/trust/policy-file.ts';
-import { loadPolicySigners, type PolicySigners } from '../../../src/core/state/trust/policy-signers.ts';
-import { SIGNATURE_REASONS } from '../../../src/core/state/trust/reason.ts';
+import { AUTHORISATION_CODES, getTrustHelp } from '../../../src/core/trust/authorisation-codes.ts';
+import type { PolicyVersion } from '../../../src/core/trust/policy/policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from '../../../src/core/trust/policy/policy-signers.ts';
+import { SIGNATURE_REASONS } from '../../../src/core/trust/signature/signature-reasons.ts';
+import type { RawGitObject } from '../../../src/core/trust/signature/verify-signature.ts';
 import {
   formatStatement,
   parseStatement,
@@ -13,7 +13,7 @@ import {
   readStatementReason,
   type StatementClaims,
   verifyStatement,
-} from '../../../src/core/state/trust/statement.ts';
+} from '../../../src/core/trust/statement.ts';
 import {
   buildPolicy,
   DAY,
@@ -25,8 +25,16 @@ import {
   SKEW,
   type StatementOverrides,
   signStatement,
-} from './court.ts';
-import { AT, commitPayload, handSign, insertHeader, insertSignature, objectId, signatureHeader } from './material.ts';
+} from './authorisation-fixtures.ts';
+import {
+  AT,
+  commitPayload,
+  handSign,
+  insertHeader,
+  insertSignature,
+  objectId,
+  signatureHeader,
+} from './signature-fixtures.ts';
 
 const claims: StatementClaims = {
   type: 'approve',

@@ -1,11 +1,12 @@
 // Validates a stack that is an instance of an app.
-import type { App } from '../app.ts';
-import { checkVarValue, isIndirect, resolveVarValue } from '../app-vars.ts';
-import { checkHookActions } from '../check-hooks.ts';
+
 import type { Diagnostic, Place } from '../diagnostic.ts';
-import { PHASES } from '../hooks.ts';
+import type { App } from '../kinds/app.ts';
+import { PHASES } from '../kinds/hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
+import { checkVarValue, isIndirect, resolveVarValue } from '../validate/app-vars.ts';
+import { checkHookActions } from '../validate/check-hooks.ts';
 import type { Apps } from './apps.ts';
 import type { Document, LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';

@@ -1,8 +1,9 @@
 // The apps that stacks can use: the repository's own, then the bundled ones.
-import { type CatalogApp, listBundledApps, listFleetApps, readBundledApp, readFleetApp } from '../catalog.ts';
-import { checkText } from '../check.ts';
+
 import type { Diagnostic } from '../diagnostic.ts';
-import { batchReads, type Reading } from '../together.ts';
+import { checkText } from '../validate/check-document.ts';
+import { batchReads, type Reading } from './batch-reads.ts';
+import { type CatalogApp, listBundledApps, listFleetApps, readBundledApp, readFleetApp } from './catalog.ts';
 import type { LoadContext } from './context.ts';
 
 export class Apps {

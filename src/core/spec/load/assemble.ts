@@ -1,10 +1,10 @@
 // Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
-import { formatCycle, sortIntoLayers } from '../../render/integrate.ts';
-import type { App } from '../app.ts';
+import { formatCycle, sortIntoLayers } from '../../plan/layers.ts';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../diagnostic.ts';
-import type { Path } from '../document.ts';
+import type { App } from '../kinds/app.ts';
 import type { LoadedFleet, LoadedStack } from '../loaded.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
+import type { Path } from '../yaml.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate } from './declaration.ts';
 import type { Aliases } from './names.ts';

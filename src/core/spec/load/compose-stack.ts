@@ -1,16 +1,17 @@
 // Validates a stack that is a plain Compose project, with or without a Stack document.
-import { checkHookActions, checkJobName, unknownServiceDiagnostic } from '../check-hooks.ts';
+
 import type { Diagnostic } from '../diagnostic.ts';
-import type { Job } from '../job.ts';
+import type { Job } from '../kinds/job.ts';
+import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { basename, join } from '../repository-path.ts';
-import type { Stack } from '../stack.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
+import { checkHookActions, checkJobName, unknownServiceDiagnostic } from '../validate/check-hooks.ts';
+import type { Project } from './compose/project.ts';
 import type { Document, LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
 import { filterWarnings } from './diagnostics.ts';
 import { STACK_NAME } from './file-names.ts';
-import type { Project } from './project.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
 const getJobName = ({ file }: Document<'Job'>): string => basename(file).slice(0, -'.job.yaml'.length);

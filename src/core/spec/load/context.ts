@@ -1,12 +1,13 @@
 // The state that all steps of one load share, and cached access to Windlass's own documents.
-import { type Checked, checkText } from '../check.ts';
+
 import type { Diagnostic } from '../diagnostic.ts';
-import { findRetypedScalars } from '../document.ts';
-import type { Kind } from '../kind.ts';
+import type { Kind } from '../kinds/registry.ts';
 import type { LoadInput, Text } from '../loaded.ts';
-import { type Reading, readText } from '../together.ts';
-import { Tree } from '../tree.ts';
+import { type Checked, checkText } from '../validate/check-document.ts';
+import { findRetypedScalars } from '../yaml.ts';
+import { type Reading, readText } from './batch-reads.ts';
 import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from './diagnostics.ts';
+import { Tree } from './tree.ts';
 
 /** Parsed parts of earlier commits, keyed by what they were parsed from. A Map will do. */
 export interface LoadCache {

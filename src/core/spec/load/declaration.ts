@@ -2,11 +2,11 @@
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import type { LoadedStack } from '../loaded.ts';
 import { dirname, join, resolvePath } from '../repository-path.ts';
-import type { Reading } from '../together.ts';
+import type { Reading } from './batch-reads.ts';
+import { type PlacedPath, type Project, readProject } from './compose/project.ts';
 import type { Document, LoadContext } from './context.ts';
 import { wholeFile } from './diagnostics.ts';
 import { guessYamlPaths, STACK_NAME } from './file-names.ts';
-import { type PlacedPath, type Project, readProject } from './project.ts';
 
 export interface Site {
   readonly document: Document<'Stack'> | null;

@@ -1,8 +1,9 @@
 // Finds the places in a commit that declare a stack.
-import { parseDocuments } from '../document.ts';
+
 import { matchGlobs } from '../glob.ts';
 import { basename, dirname, join } from '../repository-path.ts';
-import { batchReads, type Reading } from '../together.ts';
+import { parseDocuments } from '../yaml.ts';
+import { batchReads, type Reading } from './batch-reads.ts';
 import type { Document, LoadContext } from './context.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
 import { findComposeFile, findStackFile, normaliseName, STACK_NAME } from './file-names.ts';

@@ -1,6 +1,6 @@
 // The default names of files and projects.
 import { join } from '../repository-path.ts';
-import type { Tree } from '../tree.ts';
+import type { Tree } from './tree.ts';
 
 /** The default file names, in Compose's order of preference. */
 export const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'] as const;

@@ -3,7 +3,7 @@
 import type { Diagnostic } from '../diagnostic.ts';
 import type { DeployedStack } from '../loaded.ts';
 import { basename, dirname } from '../repository-path.ts';
-import type { Reading } from '../together.ts';
+import type { Reading } from './batch-reads.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
 import { wholeFile } from './diagnostics.ts';

@@ -1,8 +1,9 @@
 // Follows symbolic links inside a commit.
-import { resolveLinkTarget } from '../hygiene.ts';
+
 import { join } from '../repository-path.ts';
-import { type Reading, readText } from '../together.ts';
-import type { Tree } from '../tree.ts';
+import { resolveLinkTarget } from '../validate/unsafe-entries.ts';
+import { type Reading, readText } from './batch-reads.ts';
+import type { Tree } from './tree.ts';
 
 export const MAX_LINKS = 16;
 

@@ -2,7 +2,7 @@
 // name that is spelled out in git: never by a variable, a host file, the source URL or an upgrade.
 import type { Diagnostic } from '../diagnostic.ts';
 import type { NameRecord } from '../loaded.ts';
-import type { Reading } from '../together.ts';
+import type { Reading } from './batch-reads.ts';
 import type { LoadContext } from './context.ts';
 import type { Declaration } from './declaration.ts';
 import { STACK_NAME } from './file-names.ts';

@@ -1,13 +1,13 @@
 // The settings that app stacks and plain Compose stacks share.
 import { createHash } from 'node:crypto';
-import { checkBackupSchedules } from '../backup.ts';
-import type { Checked } from '../check.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
-import type { Fleet } from '../fleet.ts';
 import { matchGlob } from '../glob.ts';
+import { checkBackupSchedules } from '../kinds/backup.ts';
+import type { Fleet } from '../kinds/fleet.ts';
+import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
-import type { Stack } from '../stack.ts';
+import type { Checked } from '../validate/check-document.ts';
 import type { Aliases } from './names.ts';
 
 /** Raise this when the same input is read differently. */

@@ -1,6 +1,6 @@
 // Finds the name that a stack's data has when the state directory does not know the stack: after a lost database, or on a new host.
-import { parseDocument } from '../document.ts';
-import { type Reading, readText } from '../together.ts';
+import { parseDocument } from '../yaml.ts';
+import { type Reading, readText } from './batch-reads.ts';
 import type { LoadContext } from './context.ts';
 
 /** The first of `names` that Windlass created containers for, or else that a request restores. */

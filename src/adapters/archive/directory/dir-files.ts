@@ -1,0 +1,161 @@
+// The file I/O of a directory store: durable writes, bounded reads and digest checks.
+import { createHash } from 'node:crypto';
+import { constants } from 'node:fs';
+import { type FileHandle, mkdir, open, rename, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { BlobRef } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import { asArchiveFault, getErrnoCode, throwIfCancelled } from '../archive-fault.ts';
+import { untilAborted } from '../until-aborted.ts';
+
+const READ_BYTES = 512 * 1024;
+/** Stored files are immutable, so they are read-only even for their owner. */
+export const FILE_MODE = 0o400;
+
+/** Whether `path` is a regular file and, if `sizeBytes` is given, has that size. */
+export async function isFile(path: string, sizeBytes?: number): Promise<boolean> {
+  try {
+    const stats = await stat(path);
+    return stats.isFile() && (sizeBytes === undefined || stats.size === sizeBytes);
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT') return false;
+    throw error;
+  }
+}
+
+export async function exists(path: string): Promise<boolean> {
+  try {
+    await stat(path);
+    return true;
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT') return false;
+    throw error;
+  }
+}
+
+/** Writes `source` to a new file, syncs it and returns its digest. Each chunk is hashed while it is being written. */
+export async function writeBlobFile(
+  tempPath: string,
+  source: AsyncIterable<Uint8Array>,
+  signal: AbortSignal | undefined,
+  maxBytes: number,
+): Promise<BlobRef> {
+  const mapDiskError = async <T>(work: Promise<T>): Promise<T> => {
+    try {
+      return await work;
+    } catch (error) {
+      throw asArchiveFault(error, 'cannot write a blob to the archive store');
+    }
+  };
+  const file = await mapDiskError(open(tempPath, 'wx', FILE_MODE));
+  const hash = createHash('sha256');
+  let sizeBytes = 0;
+  try {
+    for await (const chunk of untilAborted(source, signal)) {
+      sizeBytes += chunk.length;
+      if (sizeBytes > maxBytes)
+        throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${maxBytes} bytes`);
+      const writing = writeAll(file, chunk);
+      hash.update(chunk);
+      await mapDiskError(writing);
+    }
+    await mapDiskError(file.sync());
+    return { digest: hash.digest('hex'), sizeBytes };
+  } finally {
+    await file.close();
+  }
+}
+
+async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
+  for (let offset = 0; offset < chunk.length; )
+    offset += (await file.write(chunk, offset, chunk.length - offset)).bytesWritten;
+}
+
+export async function renameDurably(tempPath: string, path: string): Promise<void> {
+  const folder = dirname(path);
+  await createFolderDurably(folder);
+  await rename(tempPath, path);
+  await syncFolder(folder);
+}
+
+/** Creates a directory and its parents, and syncs the new entries so that they survive a power cut. */
+export async function createFolderDurably(folder: string): Promise<void> {
+  const first = await mkdir(folder, { recursive: true, mode: 0o700 });
+  if (first === undefined) return;
+  for (let created = folder; ; created = dirname(created)) {
+    await syncFolder(dirname(created));
+    if (created === first || created === dirname(created)) return;
+  }
+}
+
+export async function syncFolder(folder: string): Promise<void> {
+  const handle = await open(folder, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Returns null if the file does not exist. */
+export async function readBoundedFile(path: string, maxBytes: number): Promise<Uint8Array | null> {
+  let file: FileHandle;
+  try {
+    file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT') return null;
+    throw error;
+  }
+  try {
+    const stats = await file.stat();
+    if (!stats.isFile() || stats.size > maxBytes)
+      throw new Fault('ARCHIVE_DAMAGED', `${path} is not a regular file of at most ${maxBytes} bytes`, {
+        data: { path },
+      });
+    return await file.readFile();
+  } finally {
+    await file.close();
+  }
+}
+
+/** Streams a blob, reading one chunk ahead. The stream ends normally only if the digest matches. */
+export async function* readBlobFile(path: string, digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  throwIfCancelled(signal);
+  let file: FileHandle;
+  try {
+    file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT')
+      throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
+    throw asArchiveFault(error, `cannot read blob ${digest}`);
+  }
+  const hash = createHash('sha256');
+  const readChunk = async (): Promise<Uint8Array> => {
+    const buffer = Buffer.allocUnsafe(READ_BYTES);
+    const { bytesRead } = await file.read(buffer, 0, READ_BYTES, null);
+    return buffer.subarray(0, bytesRead);
+  };
+  let reading = readChunk();
+  reading.catch(() => {});
+  try {
+    for (;;) {
+      let chunk: Uint8Array;
+      try {
+        chunk = await reading;
+      } catch (error) {
+        throw asArchiveFault(error, `cannot read blob ${digest}`);
+      }
+      if (chunk.length === 0) break;
+      throwIfCancelled(signal);
+      reading = readChunk();
+      reading.catch(() => {});
+      hash.update(chunk);
+      yield chunk;
+    }
+    if (hash.digest('hex') !== digest)
+      throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} does not match its digest`, { data: { digest } });
+  } finally {
+    await reading.catch(() => {});
+    await file.close();
+  }
+}

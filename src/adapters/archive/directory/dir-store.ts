@@ -1,0 +1,358 @@
+// Stores archives in a local directory, with blobs and manifests named by their SHA-256. Each file is written to a
+// temporary path, synced and renamed, and a manifest is written after everything it references. A crash or a full disk
+// therefore never leaves a partial archive.
+import { open, readdir, rm, stat, statfs, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  type BlobRef,
+  computeArchiveId,
+  listManifestBlobs,
+  MAX_MANIFEST_BYTES,
+  type ParsedArchive,
+  type ParsedGroup,
+  readManifest,
+} from '../../../core/archive/manifest.ts';
+import type { ResticLocation } from '../../../core/archive/payload.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  CollectedBlobs,
+  StoredManifest,
+} from '../../../ports/archive-store.ts';
+import { asArchiveFault, getErrnoCode, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
+import { withStoreLock } from '../store-lock.ts';
+import {
+  assertNotGroupMember,
+  assertReferencesExist,
+  classifyReadError,
+  loadStoredManifest,
+  MAX_SIGNATURE_BYTES,
+  parseSignedManifest,
+  requireDigest,
+  sortArchivesNewestFirst,
+  summarizeManifest,
+  verifyArchive,
+} from '../store-rules.ts';
+import {
+  createFolderDurably,
+  exists,
+  FILE_MODE,
+  isFile,
+  readBlobFile,
+  readBoundedFile,
+  renameDurably,
+  syncFolder,
+  writeBlobFile,
+} from './dir-files.ts';
+import { removeIfExists, WriterFolder } from './writer-folder.ts';
+
+const DIGEST = /^[0-9a-f]{64}$/;
+const LOCK_TIMEOUT_MS = 600_000;
+
+export interface DirStoreOptions {
+  /** The directory is created on the first write. */
+  readonly directory: string;
+  readonly nowMs?: () => number;
+  /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
+  readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
+}
+
+export class DirStore implements ArchiveStore {
+  readonly #directory: string;
+  readonly #blobs: string;
+  readonly #manifests: string;
+  readonly #writer: WriterFolder;
+  readonly #nowMs: () => number;
+  readonly #isInRepository: (place: ResticLocation) => Promise<boolean>;
+  /**
+   * Caches manifest summaries by archive ID. An entry is valid while the file's inode, size and ctime are unchanged.
+   */
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
+  #layoutReady: Promise<void> | null = null;
+
+  constructor(options: DirStoreOptions) {
+    this.#directory = options.directory;
+    this.#blobs = join(options.directory, 'blobs', 'sha256');
+    this.#manifests = join(options.directory, 'manifests');
+    this.#writer = new WriterFolder(join(options.directory, 'incoming'), (work) => this.#withLock(work));
+    this.#nowMs = options.nowMs ?? Date.now;
+    this.#isInRepository = options.holdsElsewhere ?? (async () => false);
+  }
+
+  // --- blobs
+
+  async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
+    throwIfCancelled(signal);
+    const tempPath = await this.#mapErrors('cannot create a blob in the archive store', async () => {
+      await this.#beginWriting();
+      return await this.#writer.createTempPath();
+    });
+    try {
+      const blob = await writeBlobFile(tempPath, source, signal, expected?.sizeBytes ?? Number.POSITIVE_INFINITY);
+      if (expected !== undefined && (blob.digest !== expected.digest || blob.sizeBytes !== expected.sizeBytes))
+        throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
+          data: { expected: expected.digest, found: blob.digest },
+        });
+      await this.#mapErrors('cannot move a blob into the archive store', () =>
+        this.#withLock(async () => {
+          await this.#writer.retain(blob.digest);
+          // Overwrite an existing blob: it is either identical or damaged.
+          await renameDurably(tempPath, this.#blobPath(blob.digest));
+        }),
+      );
+      return blob;
+    } finally {
+      await rm(tempPath, { force: true }).catch(() => {});
+    }
+  }
+
+  async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
+    const path = this.#blobPath(digest);
+    return await this.#mapErrors(`cannot look up blob ${digest}`, async () => {
+      if (!(await isFile(path, sizeBytes))) return false;
+      try {
+        await this.#beginWriting();
+        return await this.#withLock(async () => {
+          if (!(await isFile(path, sizeBytes))) return false;
+          await this.#writer.retain(digest);
+          return true;
+        });
+      } catch (error) {
+        // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
+        if (isReadOnlyError(error)) return true;
+        throw error;
+      }
+    });
+  }
+
+  async *readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    yield* readBlobFile(this.#blobPath(digest), digest, signal);
+  }
+
+  async release(digests: readonly string[]): Promise<void> {
+    await this.#mapErrors('cannot release blobs', () => this.#writer.release(digests.map(requireDigest)));
+  }
+
+  // --- manifests
+
+  async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
+    const parsed = parseSignedManifest(bytes, signature);
+    await this.#mapErrors(`cannot store the manifest of archive ${parsed.id}`, async () => {
+      await this.#beginWriting();
+      await this.#withLock(async () => {
+        await assertReferencesExist(parsed, {
+          hasBlob: ({ digest, sizeBytes }) => isFile(this.#blobPath(digest), sizeBytes),
+          holdsElsewhere: this.#isInRepository,
+          member: (id) => this.#readManifest(id),
+        });
+        const path = this.#manifestPath(parsed.id);
+        const existing = await readBoundedFile(path, MAX_MANIFEST_BYTES);
+        const isSigned = await isFile(signaturePath(path));
+        if (existing === null || computeArchiveId(existing) !== parsed.id || !isSigned) {
+          // Write the signature first, so that every listed manifest has one.
+          await this.#write(signaturePath(path), Buffer.from(signature, 'utf8'));
+          await this.#write(path, bytes);
+        }
+      });
+      await this.#writer.release(listManifestBlobs(parsed).map((blob) => blob.digest));
+    });
+    return parsed.id;
+  }
+
+  async manifest(id: string): Promise<StoredManifest> {
+    const path = this.#manifestPath(id);
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
+      return await loadStoredManifest(id, {
+        manifest: () => readBoundedFile(path, MAX_MANIFEST_BYTES),
+        signature: () => readBoundedFile(signaturePath(path), MAX_SIGNATURE_BYTES),
+      });
+    });
+  }
+
+  async list(): Promise<readonly ArchiveStoreEntry[]> {
+    return await this.#mapErrors('cannot list archives', async () => {
+      const archives: ArchiveStoreEntry[] = [];
+      for (const id of await this.#listIds()) {
+        const listed = await this.#readSummary(id);
+        if (listed !== null) archives.push(listed);
+      }
+      return sortArchivesNewestFirst(archives);
+    });
+  }
+
+  async remove(id: string): Promise<boolean> {
+    const path = this.#manifestPath(id);
+    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
+      if (!(await isFile(path))) return false;
+      return await this.#withLock(async () => {
+        assertNotGroupMember(id, await this.list());
+        const existed = await removeIfExists(unlink(path));
+        // Sync before removing the signature. A manifest that reappeared unsigned after a power cut would count as
+        // damaged and block garbage collection.
+        await syncFolder(this.#manifests);
+        await removeIfExists(unlink(signaturePath(path)));
+        this.#summaries.delete(id);
+        return existed;
+      });
+    });
+  }
+
+  // --- maintenance
+
+  async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
+    return await this.#mapErrors('cannot garbage-collect the archive store', async () => {
+      if (!(await exists(this.#blobs))) return { blobs: 0, sizeBytes: 0 };
+      await this.#ensureLayout();
+      return await this.#withLock(async () => {
+        await this.#writer.removeAbandoned();
+        const needed = new Set([...pins, ...(await this.#writer.listRetained(this.#nowMs()))]);
+        const ids = await this.#listIds();
+        for (const id of ids)
+          for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
+        await this.#removeOrphanedSignatures(new Set(ids));
+        return await this.#removeUnreferencedBlobs(needed);
+      });
+    });
+  }
+
+  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+    const readBlob = (digest: string) => this.readBlob(digest, signal);
+    return verifyArchive(id, {
+      read: (archiveId) => this.#readManifest(archiveId),
+      readBlob,
+      classifyError: classifyReadError,
+    });
+  }
+
+  async freeBytes(): Promise<number | null> {
+    for (let path = this.#directory; ; path = dirname(path))
+      try {
+        const { bavail, bsize } = await statfs(path);
+        return bavail * bsize;
+      } catch (error) {
+        if (getErrnoCode(error) !== 'ENOENT' || path === dirname(path)) return null;
+      }
+  }
+
+  async close(): Promise<void> {
+    await this.#mapErrors('cannot close the archive store', () => this.#writer.close());
+  }
+
+  // --- internals
+
+  #blobPath(digest: string): string {
+    return join(this.#blobs, requireDigest(digest).slice(0, 2), digest);
+  }
+
+  #manifestPath(id: string): string {
+    return join(this.#manifests, `${requireDigest(id)}.json`);
+  }
+
+  async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      throw asArchiveFault(error, summary);
+    }
+  }
+
+  #ensureLayout(): Promise<void> {
+    const createFolders = async () => {
+      for (const folder of [this.#blobs, this.#manifests, join(this.#directory, 'incoming')])
+        await createFolderDurably(folder);
+    };
+    this.#layoutReady ??= createFolders().catch((error: unknown) => {
+      this.#layoutReady = null;
+      throw error;
+    });
+    return this.#layoutReady;
+  }
+
+  async #beginWriting(): Promise<void> {
+    await this.#ensureLayout();
+    await this.#writer.ensureCreated();
+  }
+
+  #withLock<T>(work: () => Promise<T>): Promise<T> {
+    return withStoreLock(join(this.#directory, 'lock'), LOCK_TIMEOUT_MS, work);
+  }
+
+  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
+    return readManifest((await this.manifest(id)).bytes);
+  }
+
+  async #listIds(): Promise<readonly string[]> {
+    const names = await readdir(this.#manifests).catch((error: unknown) => {
+      // Only a missing directory means that the store is empty. Any other error leaves its content unknown.
+      if (getErrnoCode(error) === 'ENOENT') return [];
+      throw error;
+    });
+    return names.flatMap((name) => (/^[0-9a-f]{64}\.json$/.test(name) ? [name.slice(0, 64)] : []));
+  }
+
+  async #readSummary(id: string): Promise<ArchiveStoreEntry | null> {
+    const stats = await stat(this.#manifestPath(id), { bigint: true }).catch((error: unknown) => {
+      if (getErrnoCode(error) === 'ENOENT') return null;
+      throw error;
+    });
+    // The archive was removed after the directory was listed.
+    if (stats === null) return null;
+    const version = `${stats.ino} ${stats.size} ${stats.ctimeNs}`;
+    const cached = this.#summaries.get(id);
+    if (cached?.version === version) return cached.listed;
+    let listed: ArchiveStoreEntry;
+    try {
+      listed = summarizeManifest(await this.#readManifest(id));
+    } catch (error) {
+      const fault = asFault(error, 'ARCHIVE_FAILED');
+      if (fault.code === 'ARCHIVE_MISSING') return null;
+      return { kind: 'damaged', id, code: fault.code, why: fault.message };
+    }
+    this.#summaries.set(id, { version, listed });
+    return listed;
+  }
+
+  async #write(path: string, bytes: Uint8Array): Promise<void> {
+    const tempPath = await this.#writer.createTempPath();
+    try {
+      const file = await open(tempPath, 'wx', FILE_MODE);
+      try {
+        await file.writeFile(bytes);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      await renameDurably(tempPath, path);
+    } finally {
+      await rm(tempPath, { force: true }).catch(() => {});
+    }
+  }
+
+  /** Removes signatures without a manifest, which an interrupted write or removal leaves behind. */
+  async #removeOrphanedSignatures(ids: ReadonlySet<string>): Promise<void> {
+    for (const name of await readdir(this.#manifests))
+      if (/^[0-9a-f]{64}\.sig$/.test(name) && !ids.has(name.slice(0, 64)))
+        await removeIfExists(unlink(join(this.#manifests, name)));
+  }
+
+  async #removeUnreferencedBlobs(needed: ReadonlySet<string>): Promise<CollectedBlobs> {
+    let blobs = 0;
+    let sizeBytes = 0;
+    for (const folder of await readdir(this.#blobs)) {
+      if (!/^[0-9a-f]{2}$/.test(folder)) continue;
+      for (const digest of await readdir(join(this.#blobs, folder))) {
+        if (!DIGEST.test(digest) || needed.has(digest)) continue;
+        const path = join(this.#blobs, folder, digest);
+        const stats = await stat(path).catch(() => null);
+        if (!stats?.isFile() || !(await removeIfExists(unlink(path)))) continue;
+        blobs += 1;
+        sizeBytes += stats.size;
+      }
+    }
+    return { blobs, sizeBytes };
+  }
+}
+
+const signaturePath = (manifestPath: string): string => manifestPath.replace(/\.json$/, '.sig');

@@ -1,0 +1,127 @@
+// A writer's private folder in a directory store. It holds temporary files, and an empty marker file for each blob that
+// no manifest references yet. The writer keeps a lock in it, which distinguishes active folders from those of crashed
+// processes.
+import { randomBytes } from 'node:crypto';
+import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { getErrnoCode } from '../archive-fault.ts';
+import { type HeldLock, tryLock } from '../store-lock.ts';
+
+const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
+const DIGEST = /^[0-9a-f]{64}$/;
+const LOCK_FILE = 'owner';
+/** A marker expires after this long even if its writer is still running. */
+const MARKER_TTL_MS = 7 * 86_400_000;
+
+export class WriterFolder {
+  readonly #incoming: string;
+  readonly #withLock: <T>(work: () => Promise<T>) => Promise<T>;
+  #created: Promise<{ readonly folder: string; readonly lock: HeldLock }> | null = null;
+
+  /** `withLock` runs its callback under the store's lock. */
+  constructor(incoming: string, withLock: <T>(work: () => Promise<T>) => Promise<T>) {
+    this.#incoming = incoming;
+    this.#withLock = withLock;
+  }
+
+  /** Creates the folder. Await this before writing, and before taking the store's lock, which it needs itself. */
+  async ensureCreated(): Promise<void> {
+    this.#created ??= this.#withLock(() => this.#create()).catch((error: unknown) => {
+      this.#created = null;
+      throw error;
+    });
+    await this.#created;
+  }
+
+  /** Returns an unused path for a temporary file. */
+  async createTempPath(): Promise<string> {
+    return join(await this.#folder(), `${randomBytes(12).toString('hex')}.part`);
+  }
+
+  async retain(digest: string): Promise<void> {
+    const file = await open(join(await this.#folder(), digest), 'w', 0o600);
+    await file.close();
+  }
+
+  async release(digests: readonly string[]): Promise<void> {
+    if (this.#created === null) return;
+    const folder = await this.#folder();
+    for (const digest of digests) await removeIfExists(unlink(join(folder, digest)));
+  }
+
+  /** Returns the digests that running writers retain. Call it under the store's lock, after `removeAbandoned`. */
+  async listRetained(nowMs: number): Promise<ReadonlySet<string>> {
+    const retained = new Set<string>();
+    for (const name of await listFolder(this.#incoming)) {
+      if (!FOLDER_NAME.test(name)) continue;
+      for (const digest of await listFolder(join(this.#incoming, name))) {
+        if (!DIGEST.test(digest)) continue;
+        const stats = await stat(join(this.#incoming, name, digest)).catch((error: unknown) => {
+          // A missing marker was just released. After any other error the blob may still be needed.
+          if (getErrnoCode(error) === 'ENOENT') return null;
+          throw error;
+        });
+        if (stats !== null && nowMs - stats.mtimeMs < MARKER_TTL_MS) retained.add(digest);
+      }
+    }
+    return retained;
+  }
+
+  /**
+   * Removes the folders of writers that have exited, and leaves unknown entries alone. Call it under the store's lock.
+   */
+  async removeAbandoned(): Promise<void> {
+    for (const name of await listFolder(this.#incoming)) {
+      if (!FOLDER_NAME.test(name)) continue;
+      const folder = join(this.#incoming, name);
+      const lock = tryLock(join(folder, LOCK_FILE));
+      if (lock === null) continue;
+      lock.release();
+      await rm(folder, { recursive: true, force: true });
+    }
+  }
+
+  async close(): Promise<void> {
+    if (this.#created === null) return;
+    const { folder, lock } = await this.#created;
+    this.#created = null;
+    lock.release();
+    await rm(folder, { recursive: true, force: true });
+  }
+
+  async #folder(): Promise<string> {
+    if (this.#created === null) throw new Error('the writer folder was used before ensureCreated()');
+    return (await this.#created).folder;
+  }
+
+  /** Runs under the store's lock, so that no other process sees the folder unlocked and removes it as abandoned. */
+  async #create(): Promise<{ readonly folder: string; readonly lock: HeldLock }> {
+    await mkdir(this.#incoming, { recursive: true, mode: 0o700 });
+    await this.removeAbandoned();
+    const folder = join(this.#incoming, `w-${randomBytes(12).toString('hex')}`);
+    await mkdir(folder, { mode: 0o700 });
+    const lock = tryLock(join(folder, LOCK_FILE));
+    if (lock === null) throw new Error(`the new writer folder ${folder} is already locked`);
+    return { folder, lock };
+  }
+}
+
+async function listFolder(folder: string): Promise<readonly string[]> {
+  try {
+    return await readdir(folder);
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT') return [];
+    throw error;
+  }
+}
+
+/** Awaits a removal, and returns false if the file did not exist. */
+export async function removeIfExists(removal: Promise<void>): Promise<boolean> {
+  try {
+    await removal;
+    return true;
+  } catch (error) {
+    if (getErrnoCode(error) === 'ENOENT') return false;
+    throw error;
+  }
+}

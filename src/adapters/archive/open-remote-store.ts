@@ -1,0 +1,144 @@
+// Opens the S3 or SFTP archive store that windlass.yaml configures. Credentials, certificates and known hosts are read
+// on first use, and credentials are re-read later. Secrets are registered with the redactor before they are used.
+import { constants } from 'node:fs';
+import { open } from 'node:fs/promises';
+import type { ResticLocation } from '../../core/archive/payload.ts';
+import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/store-config.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
+import { getErrnoCode } from './archive-fault.ts';
+import { RemoteStore } from './remote/remote-store.ts';
+import type { S3Credentials } from './s3/s3-client.ts';
+import { S3Objects } from './s3/s3-objects.ts';
+import type { SftpLogin } from './sftp/sftp-connection.ts';
+import { type HostKeys, parseKnownHosts, pinHostKey } from './sftp/sftp-host-key.ts';
+import { SftpObjects } from './sftp/sftp-objects.ts';
+
+const MAX_FILE_BYTES = 1024 * 1024;
+
+export interface RemoteStoreDependencies {
+  /** Resolves a `ref+...` secret reference. Throws a Fault if it has no value. */
+  readonly secret: (ref: string) => Promise<string>;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly redactor: { add(value: string): void };
+  readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
+}
+
+/** Reads no file and opens no connection until the store is first used. */
+export function openRemoteStore(
+  config: S3StoreLocation | SftpStoreLocation,
+  deps: RemoteStoreDependencies,
+): ArchiveStore {
+  const { holdsElsewhere } = deps;
+  const repositoryOptions = holdsElsewhere ? { holdsElsewhere } : {};
+  if (config.kind === 'sftp')
+    return new RemoteStore({
+      ...repositoryOptions,
+      objects: new SftpObjects({
+        config: {
+          host: config.host,
+          port: config.port,
+          username: config.username,
+          path: config.path,
+          hostKeys: () => loadHostKeys(config),
+          login: () => loadSftpLogin(config, deps),
+        },
+      }),
+    });
+  const { endpoint, bucket, region, prefix, pathStyle, caFile } = config;
+  return new RemoteStore({
+    ...repositoryOptions,
+    objects: new S3Objects({
+      config: {
+        endpoint,
+        bucket,
+        region,
+        prefix,
+        pathStyle,
+        ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
+        credentials: () => loadS3Credentials(config, deps),
+      },
+    }),
+  });
+}
+
+async function loadS3Credentials(
+  { credentials }: S3StoreLocation,
+  { secret, env, redactor }: RemoteStoreDependencies,
+): Promise<S3Credentials> {
+  if (credentials.kind === 'refs')
+    return { accessKeyId: await secret(credentials.accessKey), secretAccessKey: await secret(credentials.secretKey) };
+  const [source, variables] =
+    credentials.kind === 'env'
+      ? ['the environment', new Map(Object.entries(env))]
+      : [credentials.path, parseAssignments(await readConfigFile(credentials.path, 'the S3 credentials file', true))];
+  const getVariable = (name: string): string | undefined =>
+    variables.get(name) || variables.get(name.toLowerCase()) || undefined;
+  const accessKeyId = getVariable('AWS_ACCESS_KEY_ID');
+  const secretAccessKey = getVariable('AWS_SECRET_ACCESS_KEY');
+  const sessionToken = getVariable('AWS_SESSION_TOKEN');
+  if (accessKeyId === undefined || secretAccessKey === undefined)
+    throw new Fault(
+      'ARCHIVE_DENIED',
+      `no credentials for the S3 store: ${source} must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`,
+    );
+  redactor.add(secretAccessKey);
+  if (sessionToken !== undefined) redactor.add(sessionToken);
+  return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
+}
+
+/** Parses `NAME=value` lines. An AWS shared credentials file with a single section is accepted too. */
+function parseAssignments(text: string): ReadonlyMap<string, string> {
+  const variables = new Map<string, string>();
+  let sections = 0;
+  for (const line of text.split('\n')) {
+    if (/^\s*\[/.test(line) && ++sections > 1)
+      throw new Fault('ARCHIVE_DENIED', 'the S3 credentials file has several sections; keep only one');
+    const [, name, value] = /^\s*(?:export\s+)?([A-Za-z_]+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
+    if (name !== undefined && value !== undefined) variables.set(name, value.replace(/^(["'])(.*)\1$/, '$2'));
+  }
+  return variables;
+}
+
+async function loadSftpLogin(
+  config: SftpStoreLocation,
+  { secret, redactor }: RemoteStoreDependencies,
+): Promise<SftpLogin> {
+  const { sshKeyFile, passphrase, password } = config;
+  const privateKey = sshKeyFile === null ? null : await readConfigFile(sshKeyFile, 'the SSH key file', true);
+  if (privateKey !== null) redactor.add(privateKey);
+  return {
+    ...(privateKey === null ? {} : { privateKey }),
+    ...(passphrase === null ? {} : { passphrase: await secret(passphrase) }),
+    ...(password === null ? {} : { password: await secret(password) }),
+  };
+}
+
+async function loadHostKeys({ hostKey, host, port }: SftpStoreLocation): Promise<HostKeys> {
+  if (hostKey.kind === 'pinned') return pinHostKey(hostKey.fingerprint);
+  const keys = parseKnownHosts(await readConfigFile(hostKey.path, 'the known hosts file'), host, port);
+  if (keys !== null) return keys;
+  throw new Fault(
+    'ARCHIVE_DENIED',
+    `${hostKey.path} has no host key for ${host}${port === 22 ? '' : ` port ${port}`}; verify the server's key, then add it with ssh-keyscan`,
+  );
+}
+
+async function readConfigFile(path: string, description: string, isSecret = false): Promise<string> {
+  const fileFault = (problem: string): Fault =>
+    new Fault('ARCHIVE_DENIED', `${description} ${path} ${problem}`, { data: { path } });
+  try {
+    const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    try {
+      const stats = await file.stat();
+      if (!stats.isFile() || stats.size > MAX_FILE_BYTES) throw fileFault('is not a regular file of at most 1 MiB');
+      if (isSecret && (stats.mode & 0o077) !== 0) throw fileFault('is accessible to other users; run chmod 600 on it');
+      return (await file.readFile('utf8')).slice(0, MAX_FILE_BYTES);
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    if (error instanceof Fault) throw error;
+    throw fileFault(`cannot be read: ${getErrnoCode(error)}`);
+  }
+}

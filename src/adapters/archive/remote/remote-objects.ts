@@ -1,0 +1,71 @@
+// The object storage interface that a remote archive store needs, implemented for S3 and SFTP. An object counts as
+// missing only when the server reports that; every other failure is thrown.
+import type { BlobRef } from '../../../core/archive/manifest.ts';
+
+/** Bounds the memory that a listing takes. No real archive store has more objects. */
+export const MAX_LISTED_KEYS = 5_000_000;
+
+/**
+ * The folder for temporary files of small writes. Writing a marker is not itself protected by a marker, so garbage
+ * collection removes these files only when they are old.
+ */
+export const SMALL_TEMP_FOLDER = 'notes/parts/';
+
+export interface RemoteObjectInfo {
+  readonly key: string;
+  readonly sizeBytes: number;
+  /** The modification time according to the server's clock. */
+  readonly modifiedAtMs: number;
+  /** A value that changes with the content, such as an ETag, or null if the server has none. */
+  readonly version: string | null;
+}
+
+export interface Upload {
+  write(chunk: Uint8Array): Promise<void>;
+  /** Completes the upload and makes it visible under `key` atomically. */
+  commit(key: string): Promise<void>;
+  /** Removes the uploaded data if the server is reachable. It has no effect after `commit`. */
+  discard(): Promise<void>;
+}
+
+/**
+ * Keys consist of a-z, 0-9, `.`, `-`, `_` and `/`. Methods throw ARCHIVE_UNREACHABLE, ARCHIVE_DENIED, ARCHIVE_NO_SPACE,
+ * ARCHIVE_FAILED or CANCELLED.
+ */
+export interface RemoteObjects {
+  /** The store's URL without credentials, for messages. */
+  readonly url: string;
+  /** Returns null if the object does not exist. Throws ARCHIVE_DAMAGED if it exceeds `maxBytes`. */
+  read(key: string, maxBytes: number): Promise<Uint8Array | null>;
+  /** Returns null if the object does not exist. It does not retry: an interrupted transfer throws TransientError. */
+  stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null>;
+  /** Returns null if the object does not exist. */
+  getSize(key: string): Promise<number | null>;
+  /** Creates or replaces the object atomically. Returns the time of the write according to the server's clock. */
+  write(key: string, bytes: Uint8Array): Promise<number>;
+  /**
+   * Leaves an existing object unchanged and returns false. A server without conditional writes overwrites it, and the
+   * result is true.
+   */
+  create(key: string, bytes: Uint8Array): Promise<boolean>;
+  /**
+   * Starts an upload under the unique `tempKey`. With `target`, the caller promises to commit only that blob under that
+   * key, so an implementation can upload to it directly.
+   */
+  upload(
+    tempKey: string,
+    target: { readonly key: string; readonly expected: BlobRef } | null,
+    signal: AbortSignal | undefined,
+  ): Upload;
+  /** Returns false if the object did not exist. */
+  remove(key: string): Promise<boolean>;
+  /**
+   * Lists all objects below a prefix that ends in `/`. Beyond `MAX_LISTED_KEYS` it throws ARCHIVE_FAILED instead of
+   * returning a partial list.
+   */
+  list(folder: string): Promise<readonly RemoteObjectInfo[]>;
+  /** Aborts old incomplete uploads, which `list` does not show. */
+  abortStaleUploads(olderThanMs: number): Promise<void>;
+  freeBytes(): Promise<number | null>;
+  close(): Promise<void>;
+}

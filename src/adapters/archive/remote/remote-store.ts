@@ -1,0 +1,459 @@
+// Stores archives on an S3 or SFTP server, in the same layout as the directory store.
+import { createHash } from 'node:crypto';
+import {
+  type BlobRef,
+  computeArchiveId,
+  listManifestBlobs,
+  MAX_MANIFEST_BYTES,
+  type ParsedArchive,
+  type ParsedGroup,
+  readManifest,
+} from '../../../core/archive/manifest.ts';
+import type { ResticLocation } from '../../../core/archive/payload.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
+import type {
+  ArchiveIntegrity,
+  ArchiveStore,
+  ArchiveStoreEntry,
+  CollectedBlobs,
+  StoredManifest,
+} from '../../../ports/archive-store.ts';
+import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
+import { forEachConcurrently } from '../concurrency.ts';
+import {
+  assertNotGroupMember,
+  assertReferencesExist,
+  classifyReadError,
+  loadStoredManifest,
+  MAX_SIGNATURE_BYTES,
+  parseSignedManifest,
+  requireDigest,
+  sortArchivesNewestFirst,
+  summarizeManifest,
+  verifyArchive,
+} from '../store-rules.ts';
+import { untilAborted } from '../until-aborted.ts';
+import { COLLECTOR_MARKERS, RemoteMarkers, WRITER_MARKERS, WRITER_TTL_MS } from './markers.ts';
+import { type RemoteObjectInfo, type RemoteObjects, SMALL_TEMP_FOLDER } from './remote-objects.ts';
+import {
+  DEFAULT_REMOTE_RETRY,
+  type RemoteRetryPolicy,
+  storeUnreachableFault,
+  TransientError,
+  waitForRetry,
+} from './retry.ts';
+
+const BLOBS = 'blobs/sha256/';
+const MANIFESTS = 'manifests/';
+const INCOMING = 'incoming/';
+const ABANDONED_AFTER_MS = 7 * 86_400_000;
+const CONCURRENCY = 8;
+/** A download must deliver this much per deadline. A slower server would never time out, yet never finish. */
+const MIN_PROGRESS_BYTES = 16 * 1024;
+
+export interface RemoteStoreOptions {
+  readonly objects: RemoteObjects;
+  readonly retry?: RemoteRetryPolicy;
+  /** Checks whether the restic repository has a blob. If omitted, every referenced blob must be in this store. */
+  readonly holdsElsewhere?: (location: ResticLocation) => Promise<boolean>;
+}
+
+export class RemoteStore implements ArchiveStore {
+  readonly #objects: RemoteObjects;
+  readonly #retry: RemoteRetryPolicy;
+  readonly #isInRepository: (location: ResticLocation) => Promise<boolean>;
+  readonly #markers: RemoteMarkers;
+  readonly #retainedBlobs = new Set<string>();
+  readonly #summaries = new Map<string, { readonly version: string; readonly listed: ArchiveStoreEntry }>();
+  #activeWrites = 0;
+  #uploadCount = 0;
+  /** This instance's running garbage collection. It ignores the instance's own marker, so local writes wait for it. */
+  #collecting: Promise<void> | null = null;
+
+  constructor({ objects, retry = DEFAULT_REMOTE_RETRY, holdsElsewhere }: RemoteStoreOptions) {
+    this.#objects = objects;
+    this.#markers = new RemoteMarkers(objects);
+    this.#retry = retry;
+    this.#isInRepository = holdsElsewhere ?? (async () => false);
+  }
+
+  // --- blobs
+
+  async putBlob(source: AsyncIterable<Uint8Array>, signal?: AbortSignal, expected?: BlobRef): Promise<BlobRef> {
+    throwIfCancelled(signal);
+    if (expected !== undefined) requireDigest(expected.digest);
+    return await this.#asWriter('cannot store a blob', async () => {
+      const target = expected === undefined ? null : { key: blobKey(expected.digest), expected };
+      const tempKey = `${INCOMING}${this.#markers.writerId}-${this.#uploadCount++}.part`;
+      const upload = this.#objects.upload(tempKey, target, signal);
+      try {
+        const hash = createHash('sha256');
+        let sizeBytes = 0;
+        for await (const chunk of untilAborted(source, signal)) {
+          sizeBytes += chunk.length;
+          if (expected !== undefined && sizeBytes > expected.sizeBytes)
+            throw new Fault('ARCHIVE_DAMAGED', `the blob is larger than the expected ${expected.sizeBytes} bytes`);
+          hash.update(chunk);
+          if (chunk.length > 0) await upload.write(chunk);
+        }
+        const digest = hash.digest('hex');
+        if (expected !== undefined && (digest !== expected.digest || sizeBytes !== expected.sizeBytes))
+          throw new Fault('ARCHIVE_DAMAGED', `blob ${expected.digest} does not match its digest`, {
+            data: { expected: expected.digest, found: digest },
+          });
+        throwIfCancelled(signal);
+        await upload.commit(blobKey(digest));
+        this.#retainedBlobs.add(digest);
+        return { digest, sizeBytes };
+      } catch (error) {
+        await upload.discard().catch(() => {});
+        throw error;
+      }
+    });
+  }
+
+  async hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
+    const key = blobKey(digest);
+    const exists = async (): Promise<boolean> => {
+      const storedBytes = await this.#objects.getSize(key);
+      return storedBytes !== null && (sizeBytes === undefined || storedBytes === sizeBytes);
+    };
+    if (!(await exists())) return false;
+    try {
+      return await this.#asWriter(`cannot look up blob ${digest}`, async () => {
+        if (!(await exists())) return false;
+        this.#retainedBlobs.add(digest);
+        return true;
+      });
+    } catch (error) {
+      // A read-only client cannot retain the blob. It does not need to, because it cannot write a manifest either.
+      if (error instanceof Fault && error.code === 'ARCHIVE_DENIED') return true;
+      throw error;
+    }
+  }
+
+  async *readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    const key = blobKey(digest);
+    const summary = `cannot read blob ${digest}`;
+    const hash = createHash('sha256');
+    let offset = 0;
+    for (let attempts = 1; ; attempts++) {
+      throwIfCancelled(signal);
+      const startOffset = offset;
+      let stream: AsyncIterable<Uint8Array> | null;
+      try {
+        stream = await this.#objects.stream(key, offset, signal);
+        if (stream === null) break;
+        for await (const chunk of requireProgress(untilAborted(stream, signal), this.#retry.deadlineMs)) {
+          throwIfCancelled(signal);
+          offset += chunk.length;
+          hash.update(chunk);
+          yield chunk;
+        }
+        if (hash.digest('hex') === digest) return;
+        throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} does not match its digest`, { data: { digest } });
+      } catch (error) {
+        throwIfCancelled(signal);
+        if (!(error instanceof TransientError)) throw asArchiveFault(error, summary);
+        // Progress resets the retry count, because a large download may be interrupted many times.
+        if (offset - startOffset >= MIN_PROGRESS_BYTES) attempts = 1;
+        if (attempts >= this.#retry.tries) throw storeUnreachableFault(summary, error, attempts);
+      }
+      await waitForRetry(this.#retry, attempts, signal);
+    }
+    throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
+  }
+
+  async release(digests: readonly string[]): Promise<void> {
+    for (const digest of digests) this.#retainedBlobs.delete(requireDigest(digest));
+    await this.#unregisterIfIdle();
+  }
+
+  // --- manifests
+
+  async putManifest(bytes: Uint8Array, signature: string): Promise<string> {
+    const parsed = parseSignedManifest(bytes, signature);
+    const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
+    return await this.#asWriter(
+      `cannot store the manifest of archive ${parsed.id}`,
+      async () => {
+        await assertReferencesExist(parsed, {
+          hasBlob: async ({ digest, sizeBytes }) => (await this.#objects.getSize(blobKey(digest))) === sizeBytes,
+          holdsElsewhere: this.#isInRepository,
+          member: (id) => this.#readManifest(id),
+        });
+        const { writtenMs } = await this.#markers.registerWriter();
+        if (performance.now() - writtenMs > WRITER_TTL_MS / 2)
+          throw new Fault(
+            'ARCHIVE_FAILED',
+            `cannot store archive ${parsed.id}: checking its blobs took so long that they may have been garbage-collected`,
+          );
+        if (!(await this.#hasIntactManifest(parsed.id))) {
+          // Write the signature first, so that every listed manifest has one.
+          await this.#objects.write(signatureKey(parsed.id), Buffer.from(signature, 'utf8'));
+          if (!(await this.#objects.create(manifestKey(parsed.id), bytes))) {
+            const existing = await this.#objects.read(manifestKey(parsed.id), MAX_MANIFEST_BYTES).catch(ignoreDamaged);
+            if (existing === null || computeArchiveId(existing) !== parsed.id)
+              await this.#objects.write(manifestKey(parsed.id), bytes);
+          }
+        }
+        for (const { digest } of listManifestBlobs(parsed)) this.#retainedBlobs.delete(digest);
+        return parsed.id;
+      },
+      members,
+    );
+  }
+
+  async manifest(id: string): Promise<StoredManifest> {
+    const key = manifestKey(id);
+    return await this.#mapErrors(`cannot read the manifest of archive ${id}`, async () => {
+      return await loadStoredManifest(id, {
+        manifest: () => this.#objects.read(key, MAX_MANIFEST_BYTES),
+        signature: () => this.#objects.read(signatureKey(id), MAX_SIGNATURE_BYTES),
+      });
+    });
+  }
+
+  async list(): Promise<readonly ArchiveStoreEntry[]> {
+    return await this.#mapErrors('cannot list archives', async () => {
+      const archives: ArchiveStoreEntry[] = [];
+      await forEachConcurrently(await this.#listManifests(), CONCURRENCY, async ({ id, version }) => {
+        const listed = await this.#readSummary(id, version);
+        if (listed !== null) archives.push(listed);
+      });
+      return sortArchivesNewestFirst(archives);
+    });
+  }
+
+  async remove(id: string): Promise<boolean> {
+    const key = manifestKey(id);
+    return await this.#mapErrors(`cannot remove archive ${id}`, async () => {
+      if ((await this.#objects.getSize(key)) === null) return false;
+      return await this.#markers.asCollector(async ({ otherWriters }) => {
+        if (await this.#markers.isPendingMember(id, otherWriters))
+          throw new Fault(
+            'ARCHIVE_IN_USE',
+            `cannot remove archive ${id}: a group archive that includes it is being stored`,
+            { data: { archive: id } },
+          );
+        assertNotGroupMember(id, await this.list());
+        const existed = await this.#objects.remove(key);
+        await this.#objects.remove(signatureKey(id));
+        this.#summaries.delete(id);
+        return existed;
+      });
+    });
+  }
+
+  // --- maintenance
+
+  /** Removes nothing while a writer is active, because its next manifest may reference any blob. */
+  async collect(pins: Iterable<string> = []): Promise<CollectedBlobs> {
+    const pinned = new Set(pins);
+    while (this.#collecting !== null) await this.#collecting;
+    if (this.#activeWrites > 0) return { blobs: 0, sizeBytes: 0 };
+    let done = (): void => {};
+    this.#collecting = new Promise((resolve) => {
+      done = resolve;
+    });
+    try {
+      return await this.#mapErrors('cannot garbage-collect the archive store', () => this.#collect(pinned));
+    } finally {
+      this.#collecting = null;
+      done();
+    }
+  }
+
+  async #collect(pinned: ReadonlySet<string>): Promise<CollectedBlobs> {
+    const total = { blobs: 0, sizeBytes: 0 };
+    for (;;) {
+      const { blobs, sizeBytes, isDone } = await this.#collectRound(pinned);
+      total.blobs += blobs;
+      total.sizeBytes += sizeBytes;
+      if (isDone || blobs === 0) return total;
+    }
+  }
+
+  async #collectRound(pinned: ReadonlySet<string>): Promise<CollectedBlobs & { readonly isDone: boolean }> {
+    // List the writers' markers before the manifests, so that a writer that finishes meanwhile appears in one of the
+    // lists.
+    return await this.#markers.asCollector(async ({ otherWriters, mayDelete }) => {
+      const manifests = await this.#listManifests();
+      const needed = new Set([...pinned, ...this.#retainedBlobs]);
+      // Read the manifests even if nothing will be removed, so that a damaged one is reported.
+      await forEachConcurrently(manifests, CONCURRENCY, async ({ id }) => {
+        for (const blob of listManifestBlobs(await this.#readManifest(id))) needed.add(blob.digest);
+      });
+      if (otherWriters.length > 0) return { blobs: 0, sizeBytes: 0, isDone: true };
+      let blobs = 0;
+      let sizeBytes = 0;
+      await forEachConcurrently(await this.#objects.list(BLOBS), CONCURRENCY, async ({ key, sizeBytes: size }) => {
+        const digest = key.slice(-64);
+        if (key !== uncheckedBlobKey(digest) || needed.has(digest)) return;
+        if (!mayDelete() || !(await this.#objects.remove(key))) return;
+        blobs += 1;
+        sizeBytes += size;
+      });
+      await this.#removeLeftovers(new Set(manifests.map(({ id }) => id)), mayDelete);
+      return { blobs, sizeBytes, isDone: mayDelete() };
+    });
+  }
+
+  verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+    const readBlob = (digest: string) => this.readBlob(digest, signal);
+    return verifyArchive(id, {
+      read: (archiveId) => this.#readManifest(archiveId),
+      readBlob,
+      classifyError: classifyRemoteReadError,
+    });
+  }
+
+  async freeBytes(): Promise<number | null> {
+    return await this.#mapErrors('cannot query the free space of the archive store', () => this.#objects.freeBytes());
+  }
+
+  async close(): Promise<void> {
+    this.#retainedBlobs.clear();
+    try {
+      await this.#unregisterIfIdle();
+    } finally {
+      await this.#objects.close();
+    }
+  }
+
+  // --- internals
+
+  /** Runs `work` under a writer marker. The archives in `memberIds` cannot be removed meanwhile. */
+  async #asWriter<T>(summary: string, work: () => Promise<T>, memberIds: readonly string[] = []): Promise<T> {
+    while (this.#collecting !== null) await this.#collecting;
+    this.#activeWrites += 1;
+    for (const memberId of memberIds) this.#markers.pendingMembers.add(memberId);
+    try {
+      return await this.#mapErrors(summary, async () => {
+        await this.#markers.registerWriter(memberIds.length > 0);
+        return await work();
+      });
+    } finally {
+      for (const memberId of memberIds) this.#markers.pendingMembers.delete(memberId);
+      this.#activeWrites -= 1;
+      await this.#unregisterIfIdle();
+    }
+  }
+
+  /** Removes the marker once no blob is retained and no write is running. */
+  async #unregisterIfIdle(): Promise<void> {
+    if (this.#retainedBlobs.size === 0 && this.#activeWrites === 0) await this.#markers.unregisterWriter();
+  }
+
+  async #mapErrors<T>(summary: string, work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      if (error instanceof TransientError) throw storeUnreachableFault(summary, error, 1);
+      throw error;
+    }
+  }
+
+  async #readManifest(id: string): Promise<ParsedArchive | ParsedGroup> {
+    return readManifest((await this.manifest(id)).bytes);
+  }
+
+  async #hasIntactManifest(id: string): Promise<boolean> {
+    try {
+      await this.manifest(id);
+      return true;
+    } catch (error) {
+      const { code } = asFault(error, 'ARCHIVE_FAILED');
+      if (code === 'ARCHIVE_MISSING' || code === 'ARCHIVE_DAMAGED') return false;
+      throw error;
+    }
+  }
+
+  async #listManifests(): Promise<readonly { readonly id: string; readonly version: string | null }[]> {
+    return (await this.#objects.list(MANIFESTS)).flatMap(({ key, version: mark }) => {
+      const id = /^manifests\/([0-9a-f]{64})\.json$/.exec(key)?.[1];
+      return id === undefined ? [] : [{ id, version: mark }];
+    });
+  }
+
+  async #readSummary(id: string, version: string | null): Promise<ArchiveStoreEntry | null> {
+    const cached = this.#summaries.get(id);
+    if (version !== null && cached?.version === version) return cached.listed;
+    let listed: ArchiveStoreEntry;
+    try {
+      listed = summarizeManifest(await this.#readManifest(id));
+    } catch (error) {
+      const fault = asFault(error, 'ARCHIVE_FAILED');
+      if (fault.code === 'ARCHIVE_MISSING') return null;
+      if (!isContentFault(fault)) throw fault;
+      return { kind: 'damaged', id, code: fault.code, why: fault.message };
+    }
+    if (version !== null) this.#summaries.set(id, { version, listed });
+    return listed;
+  }
+
+  /** Removes what crashed writers left behind: temporary files, signatures without a manifest, and old markers. */
+  async #removeLeftovers(ids: ReadonlySet<string>, mayDelete: () => boolean): Promise<void> {
+    const remove = async (key: string): Promise<void> => {
+      if (mayDelete()) await this.#objects.remove(key);
+    };
+    for (const { key } of await this.#objects.list(INCOMING)) await remove(key);
+    for (const { key } of await this.#objects.list(MANIFESTS)) {
+      const id = /^manifests\/([0-9a-f]{64})\.sig$/.exec(key)?.[1];
+      if (id !== undefined && !ids.has(id)) await remove(key);
+    }
+    const markers: RemoteObjectInfo[] = [];
+    for (const folder of [WRITER_MARKERS, COLLECTOR_MARKERS, SMALL_TEMP_FOLDER])
+      markers.push(...(await this.#objects.list(folder)));
+    const newestMs = markers.reduce((newest, marker) => Math.max(newest, marker.modifiedAtMs), 0);
+    for (const marker of markers) if (newestMs - marker.modifiedAtMs > ABANDONED_AFTER_MS) await remove(marker.key);
+    await this.#objects.abortStaleUploads(ABANDONED_AFTER_MS);
+  }
+}
+
+const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 2)}/${digest}`;
+const blobKey = (digest: string): string => uncheckedBlobKey(requireDigest(digest));
+const manifestKey = (id: string): string => `${MANIFESTS}${requireDigest(id)}.json`;
+const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
+
+/** These faults mean that an object was read and its content is wrong, so a retry cannot help. */
+const CONTENT_FAULTS: ReadonlySet<string> = new Set([
+  'ARCHIVE_DAMAGED',
+  'ARCHIVE_INVALID',
+  'ARCHIVE_HOSTILE',
+  'ARCHIVE_TOO_NEW',
+]);
+const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
+
+/**
+ * Throws TransientError if `MIN_PROGRESS_BYTES` take longer than `windowMs` to arrive. Time spent in the consumer does
+ * not count.
+ */
+async function* requireProgress(source: AsyncIterable<Uint8Array>, windowMs: number): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  let waitedMs = 0;
+  let requestedMs = performance.now();
+  for await (const chunk of source) {
+    bytes += chunk.length;
+    waitedMs += performance.now() - requestedMs;
+    if (bytes >= MIN_PROGRESS_BYTES) [bytes, waitedMs] = [0, 0];
+    else if (waitedMs > windowMs)
+      throw new TransientError(
+        `the server sent less than ${MIN_PROGRESS_BYTES / 1024} KiB within ${windowMs / 1000} s`,
+      );
+    yield chunk;
+    requestedMs = performance.now();
+  }
+}
+
+/** Rethrows connection and permission errors, which reveal nothing about the stored content. */
+function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {
+  const fault = asFault(error, 'ARCHIVE_FAILED');
+  if (fault.code !== 'ARCHIVE_MISSING' && !isContentFault(fault)) throw fault;
+  return classifyReadError(fault);
+}
+
+function ignoreDamaged(error: unknown): null {
+  if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
+  throw error;
+}

@@ -1,0 +1,140 @@
+// Stores remote objects in an S3 bucket. Every request body is signed with its SHA-256, which the server verifies.
+import type { BlobRef } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import { MAX_LISTED_KEYS, type RemoteObjectInfo, type RemoteObjects, type Upload } from '../remote/remote-objects.ts';
+import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from '../remote/retry.ts';
+import type { S3Config } from './s3-client.ts';
+import { S3Connection, withContentMd5 } from './s3-connection.ts';
+import { readS3Object, readS3ObjectSize, streamS3Object } from './s3-download.ts';
+import { hasS3Code, hasS3Status } from './s3-errors.ts';
+import { listS3Objects, listStaleS3Uploads } from './s3-listing.ts';
+import { MultipartUpload } from './s3-multipart.ts';
+import { S3Upload } from './s3-upload.ts';
+
+const MIB = 1024 * 1024;
+const PART_BYTES = 16 * MIB;
+const COPY_PART_BYTES = 512 * MIB;
+/** Upload deadlines allow for an uplink as slow as 128 KiB/s. */
+const SLOWEST_BYTES_PER_MS = (128 * 1024) / 1000;
+const IDLE_MS = 60_000;
+
+/** The optional fields let tests use smaller sizes and timeouts. */
+export interface S3ObjectsOptions {
+  readonly config: S3Config;
+  readonly retry?: RemoteRetryPolicy;
+  readonly partBytes?: number;
+  readonly copyPartBytes?: number;
+  readonly idleMs?: number;
+  readonly maxKeys?: number;
+  readonly slowestBytesPerMs?: number;
+}
+
+export class S3Objects implements RemoteObjects {
+  readonly url: string;
+  readonly #options: S3ObjectsOptions;
+  readonly #s3: S3Connection;
+  /** Becomes false once the server has rejected If-None-Match as not implemented. */
+  #supportsConditionalWrites = true;
+
+  constructor(options: S3ObjectsOptions) {
+    this.#options = options;
+    this.#s3 = new S3Connection(
+      options.config,
+      options.retry ?? DEFAULT_REMOTE_RETRY,
+      options.slowestBytesPerMs ?? SLOWEST_BYTES_PER_MS,
+    );
+    this.url = this.#s3.url;
+  }
+
+  read(key: string, maxBytes: number): Promise<Uint8Array | null> {
+    return readS3Object(this.#s3, key, maxBytes);
+  }
+
+  stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null> {
+    return streamS3Object(this.#s3, key, { fromByte, idleMs: this.#options.idleMs ?? IDLE_MS, signal });
+  }
+
+  getSize(key: string): Promise<number | null> {
+    return readS3ObjectSize(this.#s3, key);
+  }
+
+  async write(key: string, bytes: Uint8Array): Promise<number> {
+    return (await this.#put(key, bytes)).serverMs ?? Date.now();
+  }
+
+  async create(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean> {
+    if (this.#supportsConditionalWrites)
+      try {
+        await this.#put(key, bytes, signal, { IfNoneMatch: '*' });
+        return true;
+      } catch (error) {
+        if (hasS3Status(error, 412)) return false;
+        if (!hasS3Status(error, 501) && !hasS3Code(error, 'NotImplemented')) throw error;
+        this.#supportsConditionalWrites = false;
+      }
+    await this.#put(key, bytes, signal);
+    return true;
+  }
+
+  upload(
+    tempKey: string,
+    target: { readonly key: string; readonly expected: BlobRef } | null,
+    signal: AbortSignal | undefined,
+  ): Upload {
+    return new S3Upload({
+      s3: this.#s3,
+      tempKey,
+      target,
+      signal,
+      partBytes: this.#options.partBytes ?? PART_BYTES,
+      copyPartBytes: this.#options.copyPartBytes ?? COPY_PART_BYTES,
+      putSmallBlob: (key, bytes) => this.#putSmallBlob(key, bytes, signal),
+      remove: (key) => this.remove(key),
+    });
+  }
+
+  async remove(key: string): Promise<boolean> {
+    // Check first, because S3 also reports success when it deletes a missing object.
+    if ((await this.getSize(key)) === null) return false;
+    await this.#s3.send(`cannot remove ${key}`, (sdk) => new sdk.DeleteObjectCommand(this.#s3.locate(key)));
+    return true;
+  }
+
+  list(folder: string): Promise<readonly RemoteObjectInfo[]> {
+    return listS3Objects(this.#s3, folder, this.#options.maxKeys ?? MAX_LISTED_KEYS);
+  }
+
+  async abortStaleUploads(olderThanMs: number): Promise<void> {
+    for await (const { key, uploadId } of listStaleS3Uploads(this.#s3, olderThanMs))
+      await new MultipartUpload(this.#s3, key, uploadId).abort();
+  }
+
+  async freeBytes(): Promise<number | null> {
+    return null;
+  }
+
+  close(): Promise<void> {
+    return this.#s3.close();
+  }
+
+  /** Overwrites an existing blob only if it is damaged. */
+  async #putSmallBlob(key: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
+    if (await this.create(key, bytes, signal)) return;
+    const existing = await this.read(key, bytes.length).catch((error: unknown) => {
+      if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
+      throw error;
+    });
+    if (existing === null || Buffer.compare(existing, bytes) !== 0) await this.#put(key, bytes, signal);
+  }
+
+  #put(
+    key: string,
+    bytes: Uint8Array,
+    signal?: AbortSignal,
+    condition?: { readonly IfNoneMatch: string },
+  ): Promise<{ readonly serverMs: number | null }> {
+    const input = { ...this.#s3.locate(key), ...withContentMd5(bytes), ...condition };
+    const options = { signal, bodyBytes: bytes.length };
+    return this.#s3.send(`cannot write ${key}`, (sdk) => new sdk.PutObjectCommand(input), options);
+  }
+}

@@ -1,0 +1,186 @@
+// Wraps an archive store so that payloads in a restic repository are read, exported and verified like its own blobs.
+// The store's own copy of a blob takes precedence.
+import { readManifest } from '../../core/archive/manifest.ts';
+import type { ResticLocation } from '../../core/archive/payload.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
+import type { BlobRepository } from '../../ports/blob-repository.ts';
+
+interface RepositoryBlob {
+  readonly sizeBytes: number;
+  readonly places: readonly ResticLocation[];
+}
+
+/** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
+export function withRepository(store: ArchiveStore, repository: BlobRepository | null): ArchiveStore {
+  const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
+
+  /**
+   * Maps digests to restic snapshots across all archives. It needs no cache: manifests are small, and only blobs that
+   * the store lacks are looked up.
+   */
+  async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
+    const index = new Map<string, RepositoryBlob>();
+    // Skip archives that were removed after the listing.
+    for (const { kind, id } of await store.list())
+      if (kind === 'archive') addRepositoryBlobs(index, await loadManifest(id).catch(ignoreMissing));
+    return index;
+  }
+
+  async function* readFromRepository(
+    digest: string,
+    missingError: unknown,
+    signal?: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
+    const blob = (await indexRepositoryBlobs()).get(digest);
+    if (blob === undefined) throw missingError;
+    if (repository === null)
+      throw new Fault(
+        'REPOSITORY_REFUSED',
+        'the payload is stored in a restic repository, but none is configured; set `archives.restic` in windlass.yaml',
+        { data: { digest, repository: blob.places[0]?.repository ?? null } },
+      );
+    const { sizeBytes, places } = blob;
+    let error: unknown = missingError;
+    for (const location of places) {
+      let hasYielded = false;
+      try {
+        for await (const chunk of repository.read(location, { digest, sizeBytes }, signal)) {
+          hasYielded = true;
+          yield chunk;
+        }
+        return;
+      } catch (cause) {
+        // Another snapshot may have the same data, but it can be used only if no chunk has been yielded yet.
+        if (hasYielded || !isMissingOrDamaged(cause)) throw cause;
+        error = cause;
+      }
+    }
+    throw error;
+  }
+
+  async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    const chunks = store.readBlob(digest, signal)[Symbol.asyncIterator]();
+    let isFinished = false;
+    try {
+      let step: IteratorResult<Uint8Array>;
+      try {
+        step = await chunks.next();
+      } catch (error) {
+        isFinished = true;
+        if (!isMissing(error)) throw error;
+        yield* readFromRepository(digest, error, signal);
+        return;
+      }
+      for (; !step.done; step = await chunks.next()) yield step.value;
+      isFinished = true;
+    } finally {
+      if (!isFinished) await chunks.return?.();
+    }
+  }
+
+  async function hasBlob(digest: string, sizeBytes?: number): Promise<boolean> {
+    if (await store.hasBlob(digest, sizeBytes)) return true;
+    if (repository === null) return false;
+    for (const location of (await indexRepositoryBlobs()).get(digest)?.places ?? [])
+      if (await repository.contains(location)) return true;
+    return false;
+  }
+
+  /** Verifies in the repository the blobs that the store reports as missing. */
+  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+    const verification = await store.verify(id, signal);
+    const repositoryBlobs = new Map<string, RepositoryBlob>();
+    const parsed = await loadManifest(id);
+    if (parsed.kind === 'archive') addRepositoryBlobs(repositoryBlobs, parsed);
+    else
+      for (const { archive } of parsed.manifest.members) {
+        const member = await loadManifest(archive).catch(() => null);
+        if (member?.kind === 'archive') addRepositoryBlobs(repositoryBlobs, member);
+      }
+    const problems: ArchiveIntegrity['wrong'][number][] = [];
+    let sizeBytes = verification.sizeBytes;
+    for (const problem of verification.wrong) {
+      if (problem.kind !== 'blob' || problem.what !== 'missing' || !repositoryBlobs.has(problem.digest))
+        problems.push(problem);
+      else
+        try {
+          for await (const chunk of readBlob(problem.digest, signal)) sizeBytes += chunk.length;
+        } catch (error) {
+          // An unreachable repository is an error, not evidence that the blob is missing.
+          if (!isMissing(error) && !isDamaged(error)) throw error;
+          problems.push({ digest: problem.digest, kind: 'blob', what: isMissing(error) ? 'missing' : 'damaged' });
+        }
+    }
+    return { ...verification, sizeBytes, wrong: problems };
+  }
+
+  return {
+    putBlob: (source, signal, expected) => store.putBlob(source, signal, expected),
+    hasBlob,
+    readBlob,
+    release: (digests) => store.release(digests),
+    async putManifest(bytes, signature) {
+      const id = await store.putManifest(bytes, signature);
+      await repository?.markReferenced(listSnapshots(readManifest(bytes)));
+      return id;
+    },
+    manifest: (id) => store.manifest(id),
+    list: () => store.list(),
+    async remove(id) {
+      // Record the snapshots before removing the manifest that lists them. Those of a damaged manifest stay in the
+      // repository, which only wastes space.
+      const places = repository === null ? [] : listSnapshots(await loadManifest(id).catch(ignoreUnreadable));
+      await repository?.markUnreferenced(places);
+      return await store.remove(id);
+    },
+    async collect(pins = []) {
+      const collected = await store.collect(pins);
+      await repository?.collect(async () => {
+        const snapshots = new Set<string>();
+        for (const listed of await store.list()) {
+          if (listed.kind === 'damaged')
+            throw new Fault(
+              'ARCHIVE_DAMAGED',
+              `cannot determine which restic snapshots are still needed: the manifest of archive ${listed.id} is unreadable`,
+              { data: { archive: listed.id } },
+            );
+          for (const { snapshot } of listSnapshots(await loadManifest(listed.id))) snapshots.add(snapshot);
+        }
+        return snapshots;
+      });
+      return collected;
+    },
+    verify,
+    freeBytes: () => store.freeBytes(),
+    close: () => store.close(),
+  };
+}
+
+type ParsedManifest = ReturnType<typeof readManifest>;
+
+const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
+  parsed?.kind === 'archive' ? parsed.manifest.payloads.flatMap(({ restic }) => restic ?? []) : [];
+
+function addRepositoryBlobs(index: Map<string, RepositoryBlob>, parsed: ParsedManifest | null): void {
+  for (const { blob, restic } of parsed?.kind === 'archive' ? parsed.manifest.payloads : []) {
+    if (restic === undefined) continue;
+    const { sizeBytes, places } = index.get(blob.digest) ?? { sizeBytes: blob.sizeBytes, places: [] };
+    index.set(blob.digest, { sizeBytes, places: [...places, restic] });
+  }
+}
+
+const isMissing = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_MISSING';
+const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';
+const isMissingOrDamaged = (error: unknown): boolean => isMissing(error) || isDamaged(error);
+
+/** Rethrows connection and permission errors, because the manifest may be readable on a later attempt. */
+function ignoreUnreadable(error: unknown): null {
+  if (error instanceof Fault && error.code !== 'ARCHIVE_UNREACHABLE' && error.code !== 'ARCHIVE_DENIED') return null;
+  throw error;
+}
+
+function ignoreMissing(error: unknown): null {
+  if (isMissing(error)) return null;
+  throw error;
+}

@@ -1,0 +1,299 @@
+// HTTP transport for the Docker Engine API. Every call has a deadline and a size limit, and fails with a Fault.
+import { readFileSync } from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
+import { join } from 'node:path';
+import { asFault, Fault } from '../../../core/fault.ts';
+import { classifyEngineError } from '../engine-errors.ts';
+import { type EngineHost, parseEngineAddress } from './endpoint.ts';
+
+export interface ApiRequest {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
+  /** A Buffer is sent as a tar archive, and any other value as JSON. */
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly signal?: AbortSignal | undefined;
+  /** The deadline covers the whole response, or only the response headers for a stream. */
+  readonly deadlineMs?: number;
+  readonly maxBytes?: number;
+  /** Status codes that count as success in addition to 2xx. */
+  readonly accept?: readonly number[];
+  /** Omits the API version prefix from the path. */
+  readonly unversioned?: boolean;
+}
+
+export interface ApiResponse {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+export interface ApiClientLimits {
+  readonly deadlineMs: number;
+  readonly maxBytes: number;
+  readonly maxSockets: number;
+}
+
+// The range of API versions that this client supports. It uses the newest one that the engine also supports.
+const MAX_API_VERSION = '1.51';
+const MIN_API_VERSION = '1.41';
+
+const CONNECTION_ERROR_CODES = new Set([
+  'ECONNREFUSED',
+  'ECONNRESET',
+  'ENOENT',
+  'EACCES',
+  'EPERM',
+  'EPIPE',
+  'ENOTSOCK',
+  'ETIMEDOUT',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'HPE_INVALID_CONSTANT',
+  'ERR_STREAM_PREMATURE_CLOSE',
+]);
+
+export interface ApiClient {
+  readonly host: EngineHost;
+  /** Returns the engine version and the negotiated API version. The result is cached until the connection is lost. */
+  version(): Promise<{ readonly api: string; readonly engine: string }>;
+  send(request: ApiRequest): Promise<ApiResponse>;
+  json<T>(request: ApiRequest): Promise<T>;
+  /** Streams the response on its own connection, without a size limit. Destroy it or abort `signal` to stop. */
+  stream(request: ApiRequest): Promise<http.IncomingMessage>;
+  close(): void;
+}
+
+/** `redact` is applied to the engine's error messages, which may quote a command or an environment variable. */
+export function openApiClient(
+  host: EngineHost,
+  limits: ApiClientLimits,
+  redact: (text: string) => string = (text) => text,
+): ApiClient {
+  const address = parseEngineAddress(host.url);
+  const module = host.certificates === null ? http : https;
+  const target: https.RequestOptions =
+    address.kind === 'socket' ? { socketPath: address.path } : { host: address.hostname, port: address.port };
+  const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets, ...readTlsOptions(host) };
+  const agent = new module.Agent(agentOptions);
+  const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
+  let negotiated: Promise<{ readonly api: string; readonly engine: string }> | null = null;
+
+  function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
+    if (request.signal?.aborted) return toAbortFault(request.signal);
+    const endpoint = `${request.method} ${request.path}`;
+    if (deadline.aborted) {
+      return new Fault('ENGINE_TIMEOUT', `the Docker engine did not respond to ${endpoint} in time`, {
+        data: { host: host.url },
+      });
+    }
+    if (error instanceof Fault) return error;
+    const code = (error as NodeJS.ErrnoException).code ?? '';
+    const message = error instanceof Error ? error.message : String(error);
+    if (!CONNECTION_ERROR_CODES.has(code) && !/socket hang up|aborted/.test(message))
+      return asFault(error, 'ENGINE_REFUSED');
+    negotiated = null;
+    return new Fault('ENGINE_UNREACHABLE', `cannot reach the Docker engine at ${host.url}: ${message}`, {
+      data: { host: host.url },
+      cause: error,
+    });
+  }
+
+  /** Resolves as soon as the response headers arrive. */
+  async function startRequest(
+    request: ApiRequest,
+    signal: AbortSignal,
+    requestAgent: http.Agent,
+  ): Promise<http.IncomingMessage> {
+    const prefix = request.unversioned ? '' : `/v${(await raceAbort(version(), signal)).api}`;
+    const { payload, type } = encodeBody(request.body);
+    const options: https.RequestOptions = {
+      ...target,
+      agent: requestAgent,
+      method: request.method,
+      path: `${prefix}${request.path}${formatQuery(request)}`,
+      headers: {
+        // Over TCP the default Host header must stay, because the engine's certificate is verified against it.
+        ...(address.kind === 'socket' ? { host: 'docker' } : {}),
+        ...(type === null ? {} : { 'content-type': type }),
+        ...(request.method === 'GET' ? {} : { 'content-length': payload?.length ?? 0 }),
+        ...request.headers,
+      },
+      signal,
+    };
+    const sendOnce = (): Promise<{ head: http.IncomingMessage } | { error: unknown; stale: boolean }> =>
+      new Promise((resolve) => {
+        const outgoing = module.request(options);
+        outgoing.once('response', (head) => resolve({ head }));
+        outgoing.on('error', (error) => resolve({ error, stale: outgoing.reusedSocket }));
+        outgoing.end(payload);
+      });
+    let outcome = await sendOnce();
+    // A healthy engine may have closed an idle keep-alive connection, and a GET is safe to retry.
+    if ('error' in outcome && outcome.stale && request.method === 'GET' && !signal.aborted) outcome = await sendOnce();
+    if ('error' in outcome) throw outcome.error;
+    return outcome.head;
+  }
+
+  async function checkStatus(response: http.IncomingMessage, request: ApiRequest): Promise<void> {
+    const status = response.statusCode ?? 0;
+    if ((status >= 200 && status < 300) || request.accept?.includes(status)) return;
+    const text = (await readAll(response, 256 * 1024, request.path)).toString('utf8');
+    throw classifyEngineError(redact(extractErrorMessage(text)) || `status ${status}`, 'ENGINE_REFUSED', { status });
+  }
+
+  async function send(request: ApiRequest): Promise<ApiResponse> {
+    const deadline = AbortSignal.timeout(request.deadlineMs ?? limits.deadlineMs);
+    const signal = request.signal ? AbortSignal.any([request.signal, deadline]) : deadline;
+    try {
+      signal.throwIfAborted();
+      const response = await startRequest(request, signal, agent);
+      await checkStatus(response, request);
+      const body = await readAll(response, request.maxBytes ?? limits.maxBytes, request.path);
+      return { status: response.statusCode ?? 0, headers: response.headers, body };
+    } catch (error) {
+      throw toRequestFault(error, request, deadline);
+    }
+  }
+
+  // All callers share this request, so it does not use any caller's abort signal.
+  function version(): Promise<{ readonly api: string; readonly engine: string }> {
+    if (negotiated !== null) return negotiated;
+    const negotiation = send({ method: 'GET', path: '/version', unversioned: true }).then((response) => {
+      const { ApiVersion, MinAPIVersion, Version } = parseJson<Record<string, unknown>>(response.body, '/version');
+      const api = String(ApiVersion ?? '');
+      const oldest = String(MinAPIVersion ?? '0');
+      if (isOlderVersion(api, MIN_API_VERSION)) {
+        throw new Fault(
+          'ENGINE_TOO_OLD',
+          `the Docker engine supports API ${api}, but Windlass requires ${MIN_API_VERSION} or newer`,
+        );
+      }
+      if (isOlderVersion(MAX_API_VERSION, oldest)) {
+        throw new Fault(
+          'ENGINE_REFUSED',
+          `the Docker engine requires API ${oldest} or newer, but this version of Windlass supports up to ${MAX_API_VERSION}`,
+        );
+      }
+      return { api: isOlderVersion(api, MAX_API_VERSION) ? api : MAX_API_VERSION, engine: String(Version ?? '') };
+    });
+    negotiated = negotiation;
+    // A failed negotiation is not cached.
+    negotiation.catch(() => {
+      if (negotiated === negotiation) negotiated = null;
+    });
+    return negotiation;
+  }
+
+  return {
+    host,
+    version,
+    send,
+    async json<T>(request: ApiRequest): Promise<T> {
+      return parseJson<T>((await send(request)).body, request.path);
+    },
+    async stream(request) {
+      const deadline = new AbortController();
+      const timer = setTimeout(() => deadline.abort(), request.deadlineMs ?? limits.deadlineMs);
+      const signal = request.signal ? AbortSignal.any([request.signal, deadline.signal]) : deadline.signal;
+      try {
+        signal.throwIfAborted();
+        const response = await startRequest(request, signal, streamAgent);
+        await checkStatus(response, request);
+        return response;
+      } catch (error) {
+        throw toRequestFault(error, request, deadline.signal);
+      } finally {
+        clearTimeout(timer);
+      }
+    },
+    close() {
+      agent.destroy();
+      streamAgent.destroy();
+    },
+  };
+}
+
+/** Converts the reason of an aborted signal to a Fault. */
+export function toAbortFault(signal: AbortSignal): Fault {
+  const reason: unknown = signal.reason;
+  if (reason instanceof Fault) return reason;
+  const code = reason instanceof Error && reason.name === 'TimeoutError' ? 'ENGINE_TIMEOUT' : 'CANCELLED';
+  return new Fault(code, code === 'CANCELLED' ? 'cancelled' : 'the Docker operation timed out', { cause: reason });
+}
+
+function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = () => reject(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
+  });
+}
+
+function readTlsOptions(host: EngineHost): https.AgentOptions {
+  if (host.certificates === null) return {};
+  const read = (name: string) => readFileSync(join(host.certificates ?? '', name));
+  try {
+    return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };
+  } catch (cause) {
+    throw new Fault('ENGINE_UNREACHABLE', `cannot read the TLS certificates for ${host.url}`, { cause });
+  }
+}
+
+function encodeBody(body: unknown): { readonly payload: Buffer | undefined; readonly type: string | null } {
+  if (body === undefined) return { payload: undefined, type: null };
+  if (Buffer.isBuffer(body)) return { payload: body, type: 'application/x-tar' };
+  return { payload: Buffer.from(JSON.stringify(body)), type: 'application/json' };
+}
+
+function formatQuery(request: ApiRequest): string {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(request.query ?? {})) {
+    if (value !== undefined) query.set(name, String(value));
+  }
+  const text = query.toString();
+  return text === '' ? '' : `?${text}`;
+}
+
+async function readAll(response: http.IncomingMessage, maxBytes: number, path: string): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > maxBytes) {
+      response.destroy();
+      throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is larger than ${maxBytes} bytes`);
+    }
+    chunks.push(chunk);
+  }
+  // Without a Content-Length, a lost connection ends the stream just as a complete body does.
+  if (!response.complete) throw Object.assign(new Error('the response was truncated'), { code: 'ECONNRESET' });
+  return Buffer.concat(chunks);
+}
+
+function parseJson<T>(body: Buffer, path: string): T {
+  try {
+    return JSON.parse(body.toString('utf8')) as T;
+  } catch (cause) {
+    throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is not valid JSON`, { cause });
+  }
+}
+
+function extractErrorMessage(text: string): string {
+  try {
+    const { message } = JSON.parse(text) as { message?: unknown };
+    return typeof message === 'string' ? message.trim() : text.trim();
+  } catch {
+    return text.trim();
+  }
+}
+
+function isOlderVersion(left: string, right: string): boolean {
+  const [leftMajor = 0, leftMinor = 0] = left.split('.').map(Number);
+  const [rightMajor = 0, rightMinor = 0] = right.split('.').map(Number);
+  return leftMajor === rightMajor ? leftMinor < rightMinor : leftMajor < rightMajor;
+}

@@ -1,0 +1,105 @@
+// Resolves the engine endpoint as the Docker CLI does: DOCKER_HOST, then the current context, then the default socket.
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface EngineHost {
+  /** The endpoint in DOCKER_HOST format: `unix:///…`, `tcp://…` or `ssh://…`. */
+  readonly url: string;
+  /** The directory with ca.pem, cert.pem and key.pem, or null without TLS. */
+  readonly certificates: string | null;
+}
+
+export type EngineAddress =
+  | { readonly kind: 'socket'; readonly path: string }
+  | { readonly kind: 'tcp'; readonly hostname: string; readonly port: number };
+
+const DEFAULT_HOST = 'unix:///var/run/docker.sock';
+const CONTEXT_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]*$/;
+const MAX_CONFIG_BYTES = 1024 * 1024;
+
+export function getDockerConfigDir(environment: Environment): string {
+  return environment['DOCKER_CONFIG'] || join(environment['HOME'] || homedir(), '.docker');
+}
+
+/** Returns the Docker CLI's config.json, or an empty object if it is missing or unreadable. */
+export function readDockerConfig(folder: string): Readonly<Record<string, unknown>> {
+  return readJson(join(folder, 'config.json')) ?? {};
+}
+
+export function resolveEngineHost(environment: Environment): EngineHost {
+  const certificates = environment['DOCKER_TLS_VERIFY']
+    ? environment['DOCKER_CERT_PATH'] || getDockerConfigDir(environment)
+    : null;
+  if (environment['DOCKER_HOST']) return { url: environment['DOCKER_HOST'], certificates };
+  const folder = getDockerConfigDir(environment);
+  const configured = readDockerConfig(folder)['currentContext'];
+  const context = environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
+  if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
+  return readContextHost(folder, context);
+}
+
+/** Builds the minimal environment that points the Docker CLI and its plugins at this engine. */
+export const buildDockerEnvironment = (
+  environment: Environment,
+  host: EngineHost,
+): Readonly<Record<string, string>> => ({
+  PATH: environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin',
+  HOME: environment['HOME'] ?? '/',
+  DOCKER_HOST: host.url,
+  DOCKER_CONFIG: getDockerConfigDir(environment),
+  ...(host.certificates === null ? {} : { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: host.certificates }),
+});
+
+export function parseEngineAddress(url: string): EngineAddress {
+  if (url.startsWith('unix://')) return { kind: 'socket', path: url.slice('unix://'.length) };
+  if (/^(tcp|https?):\/\//.test(url)) {
+    // The URL parser knows no default port for the tcp scheme.
+    const { hostname, port } = new URL(url.replace(/^tcp:/, 'http:'));
+    return { kind: 'tcp', hostname: hostname.replace(/^\[|\]$/g, ''), port: Number(port) || 2375 };
+  }
+  throw new Fault('ENGINE_UNREACHABLE', `unsupported Docker engine address ${url}: expected unix:// or tcp://`, {
+    data: { host: url },
+  });
+}
+
+function readContextHost(folder: string, name: string): EngineHost {
+  const throwUnreadable = (): never => {
+    throw new Fault('ENGINE_UNREACHABLE', `cannot read the Docker context "${name}"`, { data: { context: name } });
+  };
+  if (!CONTEXT_NAME.test(name)) return throwUnreadable();
+  const id = createHash('sha256').update(name).digest('hex');
+  const meta = readJson(join(folder, 'contexts', 'meta', id, 'meta.json'));
+  const endpoints = meta?.['Endpoints'] as { docker?: { Host?: unknown } } | undefined;
+  const url = endpoints?.docker?.Host;
+  if (typeof url !== 'string' || url === '') return throwUnreadable();
+  const certificates = join(folder, 'contexts', 'tls', id, 'docker');
+  return {
+    url,
+    certificates: url.startsWith('tcp:') && isReadable(join(certificates, 'ca.pem')) ? certificates : null,
+  };
+}
+
+function readJson(path: string): Record<string, unknown> | null {
+  try {
+    const bytes = readFileSync(path);
+    if (bytes.length > MAX_CONFIG_BYTES) return null;
+    const value: unknown = JSON.parse(bytes.toString('utf8'));
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
+  } catch {
+    return null;
+  }
+}
+
+function isReadable(path: string): boolean {
+  try {
+    readFileSync(path);
+    return true;
+  } catch {
+    return false;
+  }
+}

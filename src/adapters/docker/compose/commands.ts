@@ -1,0 +1,325 @@
+// Runs Docker Compose with a clean environment and no interactive input.
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Fault, type FaultCode } from '../../../core/fault.ts';
+import type { ResolveInput, UpInput } from '../../../ports/container-engine.ts';
+import { ProcessError } from '../../process/process-error.ts';
+import type { Run, RunOutput } from '../../process/run.ts';
+import { toAbortFault } from '../api/client.ts';
+import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
+import {
+  extractErrorLines,
+  MAX_ERROR_LINES,
+  parseProgressLine,
+  stripDirectories,
+  toBuildFault,
+  toComposeFault,
+} from './output.ts';
+import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
+
+export interface ComposeLimits {
+  readonly resolveMs: number;
+  /** The deadline for `up`, `stop` and `down`, unless the caller aborts earlier. */
+  readonly upMs: number;
+  readonly buildMs: number;
+  readonly modelBytes: number;
+}
+
+export interface Compose {
+  version(signal?: AbortSignal): Promise<string>;
+  resolve(input: ResolveInput): Promise<string>;
+  up(input: UpInput): Promise<void>;
+  stop(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
+  build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
+  /** Removes a project by its label. The caller must check for resources that Compose missed. */
+  down(project: string, signal: AbortSignal): Promise<void>;
+}
+
+const ENGINE_VARIABLES = ['DOCKER_HOST', 'DOCKER_CONFIG'];
+
+/** Older versions include `depends_on` and `profiles` in the config hash that drift detection compares. */
+const MIN_COMPOSE_VERSION = '2.30.2';
+const MAX_BUILD_OUTPUT_BYTES = 256 * 1024;
+
+export function openCompose(options: {
+  readonly run: Run;
+  readonly environment: Environment;
+  readonly host: EngineHost;
+  readonly limits: ComposeLimits;
+}): Compose {
+  const { run, environment, limits } = options;
+  let cachedProgram: Promise<ComposeProgram> | null = null;
+
+  // A failed search is not cached, because Compose may be installed later.
+  async function getProgram(): Promise<ComposeProgram> {
+    cachedProgram ??= findComposeProgram(environment);
+    try {
+      return await cachedProgram;
+    } catch (error) {
+      cachedProgram = null;
+      throw error;
+    }
+  }
+
+  /** Builds the global arguments of a command that reads the resolved model from standard input. */
+  const buildModelArguments = ({ project, projectDir }: Pick<UpInput, 'project' | 'projectDir'>): readonly string[] => [
+    '-p',
+    project,
+    '--project-directory',
+    projectDir,
+    '-f',
+    '-',
+    '--profile',
+    '*',
+    '--progress',
+    'json',
+  ];
+  const buildModelOptions = ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
+    cwd: projectDir,
+    env: buildEnvironment(model.environment),
+    stdin: model.text,
+    signal,
+    failure: 'COMPOSE_FAILED' as const,
+  });
+
+  function buildEnvironment(variables: Readonly<Record<string, string>> = {}): Record<string, string> {
+    const clean: Record<string, string> = {};
+    for (const [name, value] of Object.entries(variables)) if (!RESERVED_NAMES.test(name)) clean[name] = value;
+    return {
+      ...clean,
+      ...buildDockerEnvironment(environment, options.host),
+      // Windlass handles orphans itself, so Compose's warning about them is noise.
+      COMPOSE_IGNORE_ORPHANS: '1',
+    };
+  }
+
+  async function runCompose(input: {
+    readonly args: readonly string[];
+    readonly cwd: string;
+    readonly env?: Readonly<Record<string, string>>;
+    /** Selects the engine with flags and leaves these variables unset, because the environment would override the project's .env. */
+    readonly without?: readonly string[];
+    readonly stdin?: string;
+    readonly deadlineMs: number;
+    readonly signal: AbortSignal | undefined;
+    readonly failure: FaultCode;
+    /** Keeps only the head and tail of standard output, for commands whose output is logged and not parsed. */
+    readonly truncatesOutput?: boolean;
+    readonly onLine?: (stream: 'stdout' | 'stderr', line: string) => void;
+  }): Promise<RunOutput> {
+    const { program: path, prefixArgs } = await getProgram();
+    const env = { ...buildEnvironment(), ...input.env };
+    for (const name of input.without ?? []) delete env[name];
+    // With this variable the plugin accepts the docker client's global flags, as it does when the client starts it.
+    if (input.without) env['DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND'] = 'docker';
+    const command = input.without
+      ? ['--config', getDockerConfigDir(environment), '--host', options.host.url, 'compose']
+      : prefixArgs;
+    try {
+      return await run({
+        program: path,
+        args: [...command, ...input.args],
+        cwd: input.cwd,
+        env,
+        ...(input.stdin === undefined ? {} : { input: input.stdin }),
+        deadlineMs: input.deadlineMs,
+        signal: input.signal,
+        ...(input.truncatesOutput
+          ? { keepStdout: 'ends', maxOutputBytes: MAX_BUILD_OUTPUT_BYTES }
+          : { maxOutputBytes: limits.modelBytes }),
+        graceMs: 5_000,
+        onLine: input.onLine,
+      });
+    } catch (error) {
+      if (!(error instanceof ProcessError)) throw error;
+      if (input.signal?.aborted) throw toAbortFault(input.signal);
+      switch (error.kind) {
+        case 'missing':
+        case 'refused':
+          cachedProgram = null;
+          throw new Fault('COMPOSE_MISSING', `cannot start Docker Compose: ${error.message}`, { cause: error });
+        case 'deadline':
+          throw new Fault('ENGINE_TIMEOUT', 'Docker Compose timed out and was stopped', {
+            data: { lines: extractErrorLines(error.stderr).slice(-MAX_ERROR_LINES) },
+            cause: error,
+          });
+        default:
+          throw new Fault(input.failure, error.message, { cause: error });
+      }
+    }
+  }
+
+  return {
+    async version(signal) {
+      const output = await runCompose({
+        args: ['version', '--short'],
+        cwd: '/',
+        deadlineMs: limits.resolveMs,
+        signal,
+        failure: 'COMPOSE_MISSING',
+      });
+      const version = output.stdout.trim().replace(/^v/, '');
+      if (output.exitCode !== 0 || version === '') throw toComposeFault(output, 'COMPOSE_MISSING');
+      if (version.localeCompare(MIN_COMPOSE_VERSION, 'en', { numeric: true }) < 0)
+        throw new Fault(
+          'COMPOSE_MISSING',
+          `Docker Compose ${version} is too old: drift detection requires ${MIN_COMPOSE_VERSION} or newer`,
+        );
+      return version;
+    },
+
+    async resolve(input) {
+      const folder = await mkdtemp(join(tmpdir(), 'windlass-resolve-'));
+      try {
+        const files = input.text === undefined ? [...input.files] : ['-'];
+        // Compose reads only one file from standard input. Overrides contain labels and no secrets, so they can go to
+        // disk.
+        for (const [index, override] of (input.overrides ?? []).entries()) {
+          const path = join(folder, `override-${index + 1}.json`);
+          await writeFile(path, override, { mode: 0o600 });
+          files.push(path);
+        }
+        const envFiles = await listEnvFiles(input, folder);
+        const config = (without: readonly string[]): Promise<RunOutput> =>
+          runCompose({
+            without,
+            args: [
+              '-p',
+              input.project,
+              '--project-directory',
+              input.directory,
+              ...files.flatMap((file) => ['-f', file]),
+              ...envFiles.flatMap((file) => ['--env-file', file]),
+              ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
+              'config',
+              '--format',
+              'json',
+            ],
+            cwd: input.directory,
+            // Set PWD as a shell would, because mounts are often written as `$PWD/conf`.
+            env: { PWD: input.directory, ...buildEnvironment(input.environment) },
+            ...(input.text === undefined ? {} : { stdin: input.text }),
+            deadlineMs: limits.resolveMs,
+            signal: input.signal,
+            failure: 'COMPOSE_INVALID',
+          });
+        let output = await config(ENGINE_VARIABLES);
+        // `up` fills in a variable that a service only passes through, so the model must too. DOCKER_HOST defaults to the engine.
+        const { stdout, stderr } = output;
+        const unneeded = ENGINE_VARIABLES.filter(
+          (name) =>
+            !stdout.includes(`"${name}": null`) &&
+            !(name === 'DOCKER_HOST' && findUnsetVariables(stderr).includes(name)),
+        );
+        if (unneeded.length < ENGINE_VARIABLES.length) output = await config(unneeded);
+        for (const name of findUnsetVariables(output.stderr)) input.onUnset?.(name);
+        if (output.exitCode === 0) return output.stdout;
+        throw toComposeFault(output, 'COMPOSE_INVALID', (line) => stripDirectories(line, folder, input.directory));
+      } finally {
+        await rm(folder, { recursive: true, force: true });
+      }
+    },
+
+    async up(input) {
+      if (input.services.length === 0) return;
+      const output = await runCompose({
+        ...buildModelOptions(input),
+        args: [
+          ...buildModelArguments(input),
+          'up',
+          ...(input.noStart ? ['--no-start'] : ['--detach']),
+          '--no-deps',
+          '--pull',
+          'never',
+          '--no-build',
+          '--remove-orphans=false',
+          ...(input.forceRecreate ? ['--force-recreate'] : input.noRecreate ? ['--no-recreate'] : []),
+          '--',
+          ...input.services,
+        ],
+        deadlineMs: limits.upMs,
+        onLine: (_stream, line) => {
+          const progress = parseProgressLine(line);
+          if (progress === null) return;
+          if (!progress.isError) input.note?.(progress.text);
+        },
+      });
+      // Compose asks before it recreates a changed volume. With stdin closed, it keeps the old volume and exits with 0.
+      const prompt = /Volume "([^"]+)" exists but doesn't match configuration/.exec(output.stdout);
+      if (prompt !== null) {
+        throw new Fault(
+          'VOLUME_CHANGED',
+          `the definition of volume ${prompt[1]} changed, but the existing volume was not recreated`,
+          {
+            data: { volume: prompt[1] ?? '' },
+          },
+        );
+      }
+      if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
+    },
+
+    async stop(input) {
+      if (input.services.length === 0) return;
+      const output = await runCompose({
+        ...buildModelOptions(input),
+        args: [...buildModelArguments(input), 'stop', '--', ...input.services],
+        deadlineMs: limits.upMs,
+      });
+      if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
+    },
+
+    async build(input) {
+      if (input.services.length === 0) return;
+      const { hasBuildx } = await getProgram();
+      const output = await runCompose({
+        args: [
+          '-p',
+          input.project,
+          '--project-directory',
+          input.projectDir,
+          '-f',
+          '-',
+          '--profile',
+          '*',
+          '--progress',
+          'plain',
+          'build',
+          '--',
+          ...input.services,
+        ],
+        cwd: input.projectDir,
+        // Without buildx, only the engine's classic builder is available.
+        env: { ...buildEnvironment(input.model.environment), ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }) },
+        stdin: input.model.text,
+        deadlineMs: limits.buildMs,
+        signal: input.signal,
+        failure: 'BUILD_FAILED',
+        truncatesOutput: true,
+        onLine: (_stream, line) => {
+          if (line.trim() !== '') input.note?.(line);
+        },
+      });
+      if (output.exitCode !== 0) throw toBuildFault(output);
+    },
+
+    async down(project, signal) {
+      // Use an empty directory: if Compose found a file, it would remove only that file's services.
+      const folder = await mkdtemp(join(tmpdir(), 'windlass-down-'));
+      try {
+        const output = await runCompose({
+          args: ['-p', project, '--progress', 'json', 'down'],
+          cwd: folder,
+          deadlineMs: limits.upMs,
+          signal,
+          failure: 'COMPOSE_FAILED',
+        });
+        if (output.exitCode !== 0) throw toComposeFault(output, 'COMPOSE_FAILED');
+      } finally {
+        await rm(folder, { recursive: true, force: true });
+      }
+    },
+  };
+}

@@ -1,0 +1,72 @@
+// Parses the progress and error output of Docker Compose.
+import { Fault, type FaultCode } from '../../../core/fault.ts';
+import type { RunOutput } from '../../process/run.ts';
+import { classifyEngineError } from '../engine-errors.ts';
+
+export const MAX_ERROR_LINES = 12;
+/** Limits the message about an invalid file, because an include cycle can produce a very long one. */
+const MAX_MESSAGE_LENGTH = 1_000;
+
+/** Parses one line of `--progress json` output. Returns null for a line without information. */
+export function parseProgressLine(line: string): { readonly text: string; readonly isError: boolean } | null {
+  if (line.trim() === '') return null;
+  if (!line.startsWith('{')) return { text: line, isError: false };
+  try {
+    const event = JSON.parse(line) as Record<string, unknown>;
+    if (event['error'] === true) return { text: String(event['message'] ?? ''), isError: true };
+    if (event['level'] !== undefined) return { text: String(event['msg'] ?? ''), isError: false };
+    if (event['id'] === undefined) return null;
+    return { text: [event['id'], event['status'] ?? event['text']].filter(Boolean).join(' '), isError: false };
+  } catch {
+    return { text: line, isError: false };
+  }
+}
+
+/** Extracts the error lines from Compose's stderr, dropping progress and warnings. */
+export function extractErrorLines(stderr: string, clean: (line: string) => string = (line) => line): string[] {
+  const lines: string[] = [];
+  for (const line of stderr.split('\n')) {
+    if (/^time="[^"]*" level=(?:warning|info|debug)/.test(line)) continue;
+    const progress = parseProgressLine(line);
+    if (progress === null || (!progress.isError && line.startsWith('{'))) continue;
+    lines.push(clean(progress.text.trim()));
+  }
+  return lines;
+}
+
+const truncateMessage = (text: string): string =>
+  text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH - 1)}…`;
+
+export function toComposeFault(output: RunOutput, fallback: FaultCode, clean?: (line: string) => string): Fault {
+  const lines = extractErrorLines(output.stderr, clean);
+  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
+  // An error about an invalid file spans several lines. For other failures, the last line is the cause.
+  const summary =
+    fallback === 'COMPOSE_INVALID' ? truncateMessage(lines.filter((line) => line !== '').join(' ')) : lines.at(-1);
+  const last = summary || `Docker Compose exited with code ${output.exitCode}`;
+  const message = last.replace(/^Error response from daemon: /, '');
+  // An invalid file stays COMPOSE_INVALID even if the message happens to match an engine error pattern.
+  return fallback === 'COMPOSE_INVALID'
+    ? new Fault(fallback, message, { data })
+    : classifyEngineError(message, fallback, data);
+}
+
+export function toBuildFault(output: RunOutput): Fault {
+  const lines = `${output.stdout}\n${output.stderr}`
+    .split('\n')
+    .map((line) => line.trimEnd())
+    .filter((line) => line !== '');
+  const last =
+    lines.findLast((line) => /^(?:failed to|error|ERROR|The command)/i.test(line)) ??
+    lines.at(-1) ??
+    'the build failed';
+  const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
+  const classified = classifyEngineError(last, 'BUILD_FAILED', data);
+  return classified.code === 'ENGINE_UNREACHABLE' ? classified : new Fault('BUILD_FAILED', last, { data });
+}
+
+export function stripDirectories(line: string, overrides: string, directory: string): string {
+  const withoutOverrides = line.replaceAll(`${overrides}/`, '').replaceAll(overrides, '.');
+  if (directory === '/') return withoutOverrides;
+  return withoutOverrides.replaceAll(`${directory.replace(/\/$/, '')}/`, '').replaceAll(directory, '.');
+}

@@ -1,0 +1,30 @@
+// How a stack's variables reach Compose: all of them can be interpolated, but none may configure the process.
+import { stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ResolveInput } from '../../../ports/container-engine.ts';
+
+/** In the process environment, these would select the engine, the programs that run, or how Compose behaves. */
+export const RESERVED_NAMES =
+  /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*|CLI_.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*)$/;
+
+/** The files for `--env-file`. Variables with reserved names are written to one in the private `folder`. */
+export async function listEnvFiles(input: ResolveInput, folder: string): Promise<readonly string[]> {
+  const lines = Object.entries(input.environment)
+    .filter(([name]) => RESERVED_NAMES.test(name) && /^\w+$/.test(name))
+    .map(([name, value]) => `${name}="${value.replace(/[\\"$]/g, '\\$&')}"\n`);
+  // An empty list must still replace .env, which takes at least one file.
+  if (lines.length === 0 && input.envFiles?.length !== 0) return input.envFiles ?? [];
+  const reserved = join(folder, 'vars.env');
+  await writeFile(reserved, lines.join(''), { mode: 0o600 });
+  const dotenv = join(input.directory, '.env');
+  const hasDotenv = (await stat(dotenv).catch(() => null))?.isFile();
+  // First so that the other files can refer to the variables, and last so that they cannot override them.
+  return [reserved, ...(input.envFiles ?? (hasDotenv ? [dotenv] : [])), reserved];
+}
+
+/** The values for `--profile`. The caller has already chosen them; an empty name stops Compose from falling back to the variable. */
+export const listProfiles = ({ profiles, environment }: ResolveInput): readonly string[] =>
+  profiles.length === 0 && environment['COMPOSE_PROFILES'] ? [''] : profiles;
+
+export const findUnsetVariables = (stderr: string): string[] =>
+  Array.from(stderr.matchAll(/The \\?"(\w+)\\?" variable is not set/g), ([, name = '']) => name);

@@ -1,0 +1,359 @@
+// DockerEngine implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
+
+import { Fault } from '../../core/fault.ts';
+import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
+import type { Resources } from '../../core/state/desired.ts';
+import type { EngineEvent } from '../../core/state/observed.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type {
+  ContainerEngine,
+  EngineInfo,
+  LogLine,
+  LogOptions,
+  ResolveInput,
+  RunResult,
+  UpInput,
+} from '../../ports/container-engine.ts';
+import { awaitAll } from '../concurrency.ts';
+import type { Run } from '../process/run.ts';
+import { type ApiRequest, openApiClient, toAbortFault } from './api/client.ts';
+import { type Environment, resolveEngineHost } from './api/endpoint.ts';
+import { FrameReader, TtyReader } from './api/log-stream.ts';
+import {
+  type ApiContainer,
+  type ApiInspect,
+  type ApiNetwork,
+  composeLabel,
+  toContainerDetail,
+  toObservedNetwork,
+} from './api/objects.ts';
+import { openCompose } from './compose/commands.ts';
+import { ContainerCache } from './container-cache.ts';
+import { readEvents } from './events.ts';
+import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
+import { pullImage } from './image-pull.ts';
+import { readRegistryAuth } from './registry-auth.ts';
+import { containerPath, createStateReader } from './state-reader.ts';
+import { chownVolumeRoot } from './volume-owner.ts';
+
+export interface DockerEngineLimits {
+  /** The deadline for an ordinary API call. */
+  readonly callMs: number;
+  /** The deadline for a call that waits for a container's stop grace period. */
+  readonly stopMs: number;
+  readonly resolveMs: number;
+  readonly upMs: number;
+  readonly buildMs: number;
+  /** The maximum size of a list or inspect response. */
+  readonly responseBytes: number;
+  /** The maximum size of a resolved project. */
+  readonly modelBytes: number;
+  readonly inspectConcurrency: number;
+}
+
+export interface DockerEngineOptions {
+  /** A `unix://` or `tcp://` address. By default it is resolved as the Docker CLI does. */
+  readonly host?: string;
+  readonly run: Run;
+  readonly clock: Clock;
+  /** Supplies PATH, HOME and the DOCKER_* variables. It defaults to `process.env`. */
+  readonly environment?: Environment;
+  /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
+  readonly redact?: (text: string) => string;
+  readonly limits?: Partial<DockerEngineLimits>;
+}
+
+const DEFAULT_LIMITS: DockerEngineLimits = {
+  callMs: 30_000,
+  stopMs: 15 * 60_000,
+  resolveMs: 60_000,
+  upMs: 60 * 60_000,
+  buildMs: 60 * 60_000,
+  responseBytes: 256 * 1024 * 1024,
+  modelBytes: 16 * 1024 * 1024,
+  inspectConcurrency: 8,
+};
+
+/** Throws ENGINE_UNREACHABLE if the address cannot be resolved. It does not connect until the first call. */
+export function openDockerEngine(options: DockerEngineOptions): ContainerEngine {
+  const { run, clock } = options;
+  const environment = options.environment ?? process.env;
+  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  const redact = options.redact ?? ((text: string) => text);
+  const host =
+    options.host === undefined
+      ? resolveEngineHost(environment)
+      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+  const client = openApiClient(
+    host,
+    { deadlineMs: limits.callMs, maxBytes: limits.responseBytes, maxSockets: limits.inspectConcurrency + 8 },
+    redact,
+  );
+  const compose = openCompose({ run, environment, host, limits });
+  const cache = new ContainerCache(() => clock.nowMs());
+  const { identify, inspect, observe, findProject } = createStateReader(
+    client,
+    cache,
+    clock,
+    limits.inspectConcurrency,
+  );
+
+  /** Sends a request that changes a container, and invalidates its cached details before and after. */
+  async function mutateContainer(id: string, request: ApiRequest): Promise<void> {
+    cache.invalidate(id);
+    try {
+      await cache.runOwnOperation(id, () => client.send(request));
+    } finally {
+      cache.invalidate(id);
+    }
+  }
+
+  async function mutateProject(
+    input: { readonly project: string; readonly signal: AbortSignal },
+    work: () => Promise<void>,
+  ): Promise<void> {
+    cache.invalidateProject(input.project);
+    try {
+      await cache.runOwnOperation(input.project, work);
+    } finally {
+      cache.invalidateProject(input.project);
+    }
+  }
+
+  async function removeContainer(id: string, signal: AbortSignal): Promise<void> {
+    // Try a graceful stop first. A paused or dead container cannot be stopped and is removed by force.
+    try {
+      await mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/stop'),
+        accept: [304, 404],
+        deadlineMs: limits.stopMs,
+        signal,
+      });
+    } catch (error) {
+      if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
+    }
+    try {
+      await mutateContainer(id, {
+        method: 'DELETE',
+        path: containerPath(id),
+        query: { force: true, v: false },
+        accept: [404],
+        signal,
+      });
+    } catch (error) {
+      if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
+      await waitUntilRemoved(id, signal);
+    }
+  }
+
+  // The engine confirms a stop shortly before the container list reflects it.
+  async function waitUntilStopped(id: string, signal: AbortSignal): Promise<void> {
+    const query = { all: 1, filters: JSON.stringify({ id: [id] }) };
+    const untilMs = clock.nowMs() + limits.callMs;
+    for (;;) {
+      const found = await client.json<readonly ApiContainer[]>({
+        method: 'GET',
+        path: '/containers/json',
+        query,
+        signal,
+      });
+      if (!found.some((container) => ['running', 'paused', 'restarting'].includes(container.State))) return;
+      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for container ${id} to stop`);
+      await clock.sleep(50, signal);
+    }
+  }
+
+  async function waitUntilRemoved(id: string, signal: AbortSignal): Promise<void> {
+    const untilMs = clock.nowMs() + limits.callMs;
+    while ((await inspect(id, signal)) !== null) {
+      if (clock.nowMs() > untilMs)
+        throw new Fault('ENGINE_TIMEOUT', `timed out waiting for the removal of container ${id}`);
+      await clock.sleep(100, signal);
+    }
+  }
+
+  async function removeNetwork(id: string, signal: AbortSignal): Promise<void> {
+    await client.send({ method: 'DELETE', path: `/networks/${encodeURIComponent(id)}`, accept: [404], signal });
+  }
+
+  async function up(input: UpInput): Promise<void> {
+    const { project, signal } = input;
+    const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
+    const model = joinSharedNetworks(input.model, project, networks.map(toObservedNetwork));
+    await mutateProject(input, () => compose.up({ ...input, model }));
+  }
+
+  async function down(project: string, signal: AbortSignal): Promise<void> {
+    await mutateProject({ project, signal }, async () => {
+      const failure = await compose.down(project, signal).then(
+        () => null,
+        (error: unknown) => error,
+      );
+      if (signal.aborted) throw toAbortFault(signal);
+      if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
+      // Compose ignores containers without a config hash label, so remove whatever is left.
+      const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
+      const containers = await client.json<readonly ApiContainer[]>({
+        method: 'GET',
+        path: '/containers/json',
+        query: { ...query, all: 1 },
+        signal,
+      });
+      for (const { Id } of containers) await removeContainer(Id, signal);
+      const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', query, signal });
+      for (const { Id } of networks) {
+        const users = await client.json<readonly ApiContainer[]>({
+          method: 'GET',
+          path: '/containers/json',
+          query: { filters: JSON.stringify({ network: [Id] }) },
+          signal,
+        });
+        // A network that other projects still use stays, as after `docker compose down`.
+        if (users.length === 0) await removeNetwork(Id, signal);
+      }
+    });
+  }
+
+  async function update(id: string, resources: Resources, signal: AbortSignal): Promise<void> {
+    const before = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
+    const current = toContainerDetail(before).resources;
+    // The update API treats zero as "unchanged", so it cannot remove a limit.
+    const removedLimits = (
+      ['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const
+    ).filter((field) => !resources[field] && current[field]);
+    if (removedLimits.length > 0) {
+      throw new Fault(
+        'ENGINE_REFUSED',
+        `Docker cannot remove limits from an existing container: ${removedLimits.join(', ')}`,
+        {
+          data: { reason: 'recreate', container: id, fields: removedLimits },
+        },
+      );
+    }
+    const [policy = 'no', maxRetries = '0'] = resources.restart.split(':');
+    await mutateContainer(id, {
+      method: 'POST',
+      path: containerPath(id, '/update'),
+      body: {
+        Memory: resources.memoryBytes,
+        MemoryReservation: resources.memoryReservationBytes,
+        // The memory limit must not exceed the swap limit, which is twice the memory unless it is unlimited.
+        ...(resources.memoryBytes > 0
+          ? { MemorySwap: before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes }
+          : {}),
+        NanoCpus: resources.nanoCpus,
+        CpuShares: resources.cpuShares,
+        CpusetCpus: resources.cpuset,
+        PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : current.pidsLimit > 0 ? -1 : undefined,
+        RestartPolicy: { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 },
+      },
+      signal,
+    });
+  }
+
+  async function* logs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
+    const { signal } = input;
+    const container = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
+    const reader = container.Config?.Tty ? new TtyReader() : new FrameReader();
+    const body = await client.stream({
+      method: 'GET',
+      path: containerPath(id, '/logs'),
+      query: {
+        stdout: true,
+        stderr: true,
+        tail: Math.max(0, Math.floor(input.tail)),
+        since: input.sinceMs === undefined ? undefined : (input.sinceMs / 1000).toFixed(3),
+        follow: input.follow ?? false,
+      },
+      signal,
+    });
+    const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
+    try {
+      for await (const chunk of body as AsyncIterable<Buffer>)
+        for (const line of reader.push(chunk)) yield redactLine(line);
+      for (const line of reader.flush()) yield redactLine(line);
+    } catch (error) {
+      if (signal?.aborted) return;
+      throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine while reading logs', {
+        cause: error,
+      });
+    } finally {
+      body.destroy();
+    }
+  }
+
+  return {
+    async info(signal): Promise<EngineInfo> {
+      const [engine, composeVersion] = await awaitAll([identify(signal), compose.version(signal)]);
+      return { id: engine.id, name: engine.name, version: engine.version, apiVersion: engine.api, composeVersion };
+    },
+    observe,
+    events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
+    resolve: (input: ResolveInput) => compose.resolve(input),
+    up,
+    stopServices: (input) => mutateProject(input, () => compose.stop(input)),
+    down,
+    build: (input) => compose.build(input),
+    async pull(image, signal, platform) {
+      await pullImage(client, image, await readRegistryAuth(image, environment, run, signal), signal, platform);
+    },
+    start: (id, signal) =>
+      mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/start'),
+        accept: [304],
+        deadlineMs: limits.stopMs,
+        signal,
+      }),
+    async stop(id, signal) {
+      await mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/stop'),
+        accept: [304],
+        deadlineMs: limits.stopMs,
+        signal,
+      });
+      await waitUntilStopped(id, signal);
+    },
+    restart: (id, signal) =>
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/restart'), deadlineMs: limits.stopMs, signal }),
+    kill: (id, signalName, signal) =>
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/kill'), query: { signal: signalName }, signal }),
+    pause: (id, signal) => mutateContainer(id, { method: 'POST', path: containerPath(id, '/pause'), signal }),
+    unpause: (id, signal) => mutateContainer(id, { method: 'POST', path: containerPath(id, '/unpause'), signal }),
+    rename: (id, name, signal) =>
+      mutateContainer(id, { method: 'POST', path: containerPath(id, '/rename'), query: { name }, signal }),
+    remove: removeContainer,
+    update,
+    async connect(id, network, aliases, signal) {
+      const body = { Container: id, EndpointConfig: { Aliases: aliases } };
+      await mutateContainer(id, {
+        method: 'POST',
+        path: `/networks/${encodeURIComponent(network)}/connect`,
+        body,
+        signal,
+      });
+    },
+    async disconnect(id, network, signal) {
+      const body = { Container: id, Force: false };
+      await mutateContainer(id, {
+        method: 'POST',
+        path: `/networks/${encodeURIComponent(network)}/disconnect`,
+        body,
+        signal,
+      });
+    },
+    removeNetwork,
+    async removeVolume(name, signal) {
+      await client.send({ method: 'DELETE', path: `/volumes/${encodeURIComponent(name)}`, accept: [404], signal });
+    },
+    chownVolume: (volume, owner, image, signal) => chownVolumeRoot(client, volume, owner, image, signal),
+    logs,
+    exec: (id, input: ExecInput): Promise<RunResult> => execInContainer(client, clock, id, input),
+    endMarked: (id, mark, signal) => killMarkedInContainer(client, clock, id, mark, signal),
+    async close() {
+      client.close();
+    },
+  };
+}

@@ -1,0 +1,239 @@
+// Runs a command in a running container and kills it, with its children, when the caller aborts.
+import { readdirSync, readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { Fault } from '../../core/fault.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LogLine, RunResult } from '../../ports/container-engine.ts';
+import type { ApiClient } from './api/client.ts';
+import { FrameReader } from './api/log-stream.ts';
+
+// Docker cannot stop an exec, so its processes are found by this marker in their environment.
+const MARKER_VARIABLE = 'WINDLASS_EXEC';
+const TERM_GRACE_MS = 2_000;
+const MAX_KILL_ROUNDS = 20;
+const SIGNAL_TIMEOUT_MS = 10_000;
+
+// Runs in the container and signals every process that has the marker. It exits with 1 if it found any, otherwise 0. It
+// avoids `grep -F`, which in BusyBox stops at the first NUL byte.
+const SIGNAL_SCRIPT = `command -v grep >/dev/null 2>&1 || exit 3
+n=0
+for d in /proc/[0-9]*; do
+  if grep -q "$1" "$d/environ" 2>/dev/null; then kill -"$2" "\${d#/proc/}" 2>/dev/null; n=1; fi
+done
+exit $n`;
+
+export interface ExecInput {
+  readonly command: readonly string[];
+  readonly user?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly signal: AbortSignal;
+  readonly onLine: (line: LogLine) => void;
+}
+
+interface ExecState {
+  readonly Running: boolean;
+  readonly ExitCode: number | null;
+  readonly Pid: number;
+}
+
+/** Throws ENGINE_REFUSED if an aborted command cannot be killed and may still be running. */
+export async function execInContainer(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  input: ExecInput,
+): Promise<RunResult> {
+  if (input.signal.aborted) return { exitCode: -1, timedOut: true };
+  const marker = `${MARKER_VARIABLE}=${clock.id()}`;
+  const environment = Object.entries(input.environment ?? {}).map(([name, value]) => `${name}=${value}`);
+  const execId = await createExec(client, id, {
+    command: input.command,
+    user: input.user ?? '',
+    environment: [...environment, marker],
+    privileged: false,
+  });
+  if (input.signal.aborted) return { exitCode: -1, timedOut: true };
+  const opening = startExec(client, execId);
+  let killed: Promise<void> | null = null;
+  const stopReading = new AbortController();
+  const onAbort = () => {
+    // Wait for the exec to start, or there would be no process to find yet.
+    const killing = opening
+      .then(
+        () => killExec(client, clock, id, execId, marker),
+        () => {},
+      )
+      .finally(() => stopReading.abort());
+    killing.catch(() => {});
+    killed = killing;
+  };
+  input.signal.addEventListener('abort', onAbort, { once: true });
+  try {
+    await readOutput(await opening, input.onLine, stopReading.signal);
+  } catch (error) {
+    const code = getStartFailureCode(error);
+    if (code !== null) {
+      input.onLine({ stream: 'stderr', text: (error as Fault).message });
+      return { exitCode: code, timedOut: false };
+    }
+    if (killed === null) throw error;
+  } finally {
+    input.signal.removeEventListener('abort', onAbort);
+  }
+  if (killed !== null) await (killed as Promise<void>);
+  const state = await waitForExit(client, clock, execId);
+  return { exitCode: state.ExitCode ?? -1, timedOut: killed !== null };
+}
+
+async function createExec(
+  client: ApiClient,
+  id: string,
+  input: {
+    readonly command: readonly string[];
+    readonly user: string;
+    readonly environment: readonly string[];
+    readonly privileged: boolean;
+  },
+): Promise<string> {
+  const { Id } = await client.json<{ Id: string }>({
+    method: 'POST',
+    path: `/containers/${encodeURIComponent(id)}/exec`,
+    body: {
+      AttachStdout: true,
+      AttachStderr: true,
+      Tty: false,
+      Cmd: input.command,
+      User: input.user,
+      Env: input.environment,
+      Privileged: input.privileged,
+    },
+  });
+  return Id;
+}
+
+function startExec(client: ApiClient, execId: string): Promise<IncomingMessage> {
+  return client.stream({ method: 'POST', path: `/exec/${execId}/start`, body: { Detach: false, Tty: false } });
+}
+
+async function readOutput(body: IncomingMessage, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<void> {
+  const reader = new FrameReader();
+  const onAbort = () => body.destroy();
+  signal.addEventListener('abort', onAbort, { once: true });
+  if (signal.aborted) onAbort();
+  try {
+    for await (const chunk of body as AsyncIterable<Buffer>) for (const line of reader.push(chunk)) onLine(line);
+  } catch (error) {
+    if (!signal.aborted)
+      throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine during an exec', {
+        cause: error,
+      });
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+    for (const line of reader.flush()) onLine(line);
+    body.destroy();
+  }
+}
+
+/** The output stream closes shortly before the engine records the exit code, so this polls for it. */
+async function waitForExit(client: ApiClient, clock: Clock, execId: string): Promise<ExecState> {
+  for (let tries = 0; ; tries += 1) {
+    const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
+    if (!state.Running || tries === 40) return state;
+    await clock.sleep(50);
+  }
+}
+
+async function killExec(client: ApiClient, clock: Clock, id: string, execId: string, marker: string): Promise<void> {
+  const state = await client.json<ExecState>({ method: 'GET', path: `/exec/${execId}/json` });
+  await killMarkedInContainer(client, clock, id, marker);
+  if ((await waitForExit(client, clock, execId)).Running && state.Pid !== 0) throw createKillFault(id);
+}
+
+/** Kills the marked processes, even if another Windlass process started them. Throws ENGINE_REFUSED if any survive. */
+export async function killMarkedInContainer(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  marker: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (await signalMarked(client, clock, id, marker, 'TERM')) return;
+  const untilMs = clock.nowMs() + TERM_GRACE_MS;
+  let allExited = false;
+  while (!allExited && clock.nowMs() < untilMs) {
+    await clock.sleep(100, signal);
+    allExited = await signalMarked(client, clock, id, marker, '0');
+  }
+  // Repeat, because a process may fork just before it is killed.
+  for (let round = 0; !allExited; round += 1) {
+    if (round === MAX_KILL_ROUNDS) throw createKillFault(id);
+    allExited = await signalMarked(client, clock, id, marker, 'KILL');
+    if (!allExited) await clock.sleep(50, signal);
+  }
+}
+
+/** Returns true if no process has the marker. */
+async function signalMarked(
+  client: ApiClient,
+  clock: Clock,
+  id: string,
+  marker: string,
+  signalName: string,
+): Promise<boolean> {
+  const execId = await createExec(client, id, {
+    command: ['/bin/sh', '-c', SIGNAL_SCRIPT, 'sh', marker, signalName],
+    user: '0',
+    environment: [],
+    // Unprivileged root cannot read the environment of another user's process.
+    privileged: true,
+  }).catch((error: unknown) => {
+    // A stopped container has no processes left, but a paused one still does.
+    const status = error instanceof Fault ? error.data['status'] : null;
+    if (status === 404 || (status === 409 && !/is paused/i.test((error as Fault).message))) return null;
+    throw error;
+  });
+  if (execId === null) return true;
+  const code = await startExec(client, execId).then(
+    async (body) => {
+      await readOutput(body, () => {}, AbortSignal.timeout(SIGNAL_TIMEOUT_MS));
+      return (await waitForExit(client, clock, execId)).ExitCode;
+    },
+    (error: unknown) => getStartFailureCode(error),
+  );
+  return code === 0 || code === 1 ? code === 0 : signalMarkedOnHost(marker, signalName, id);
+}
+
+/** The fallback for images without a shell or `grep`. It works only if this host sees the container's processes. */
+function signalMarkedOnHost(marker: string, signalName: string, id: string): boolean {
+  let allExited = true;
+  let isVisible = false;
+  for (const entry of readdirSync('/proc')) {
+    if (!/^\d+$/.test(entry)) continue;
+    try {
+      isVisible ||= readFileSync(`/proc/${entry}/cgroup`, 'latin1').includes(id);
+      if (!readFileSync(`/proc/${entry}/environ`, 'latin1').includes(marker)) continue;
+      allExited = false;
+      if (signalName !== '0') process.kill(Number(entry), `SIG${signalName}`);
+    } catch {
+      // The process has exited, or this user may not inspect it.
+    }
+  }
+  if (allExited && !isVisible) throw createKillFault(id);
+  return allExited;
+}
+
+/** Returns the shell's exit code for a missing or non-executable command, or null for any other error. */
+function getStartFailureCode(error: unknown): number | null {
+  if (
+    !(error instanceof Fault) ||
+    !/OCI runtime exec failed|exec failed|executable file not found/i.test(error.message)
+  )
+    return null;
+  return /permission denied/i.test(error.message) ? 126 : 127;
+}
+
+function createKillFault(id: string): Fault {
+  return new Fault('ENGINE_REFUSED', `cannot kill a command in container ${id.slice(0, 12)}; it may still be running`, {
+    data: { container: id, reason: 'exec-not-ended' },
+  });
+}

@@ -1,0 +1,75 @@
+// Pulls an image through the Engine API, which reports failures in the progress stream and not in the HTTP status.
+import { Fault } from '../../core/fault.ts';
+import { type ApiClient, toAbortFault } from './api/client.ts';
+import { BoundedLineSplitter } from './api/log-stream.ts';
+import { classifyEngineError } from './engine-errors.ts';
+
+/** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. */
+export async function pullImage(
+  client: ApiClient,
+  image: string,
+  auth: string | null,
+  signal: AbortSignal,
+  platform?: string,
+): Promise<void> {
+  const { name, tag } = splitImage(image);
+  const splitter = new BoundedLineSplitter();
+  let failure: string | null = null;
+  const handleLine = (text: string): void => {
+    const line = parseLine(text);
+    if (line === null) return;
+    if (typeof line['error'] === 'string') failure = line['error'];
+  };
+  try {
+    const body = await client.stream({
+      method: 'POST',
+      path: '/images/create',
+      query: { fromImage: name, tag, ...(platform === undefined ? {} : { platform }) },
+      headers: auth === null ? {} : { 'x-registry-auth': auth },
+      signal,
+      // The engine sends the response headers only after the registry has responded.
+      deadlineMs: 120_000,
+    });
+    for await (const chunk of body as AsyncIterable<Buffer>)
+      for (const { text } of splitter.push(chunk)) handleLine(text);
+    for (const { text } of splitter.flush()) handleLine(text);
+  } catch (error) {
+    if (signal.aborted) throw toAbortFault(signal);
+    if (!(error instanceof Fault)) {
+      throw new Fault('ENGINE_UNREACHABLE', `lost the connection to the Docker engine while pulling ${image}`, {
+        data: { image },
+        cause: error,
+      });
+    }
+    if (error.code !== 'ENGINE_REFUSED')
+      throw error.code === 'IMAGE_MISSING' ? createPullFault(image, error.message) : error;
+    throw createPullFault(image, error.message);
+  }
+  if (failure !== null) throw createPullFault(image, failure);
+}
+
+function createPullFault(image: string, message: string): Fault {
+  const code =
+    classifyEngineError(message, 'IMAGE_PULL_FAILED').code === 'IMAGE_MISSING' ? 'IMAGE_MISSING' : 'IMAGE_PULL_FAILED';
+  return new Fault(code, `cannot pull ${image}: ${message}`, { data: { image } });
+}
+
+// The tag defaults to `latest`, because without one the engine would pull every tag.
+function splitImage(image: string): { readonly name: string; readonly tag: string } {
+  const digestStart = image.indexOf('@');
+  if (digestStart >= 0)
+    return { name: image.slice(0, digestStart).replace(/:[^:/]+$/, ''), tag: image.slice(digestStart + 1) };
+  const colon = image.lastIndexOf(':');
+  return colon > image.lastIndexOf('/')
+    ? { name: image.slice(0, colon), tag: image.slice(colon + 1) }
+    : { name: image, tag: 'latest' };
+}
+
+function parseLine(text: string): Record<string, unknown> | null {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
+  } catch {
+    return null;
+  }
+}

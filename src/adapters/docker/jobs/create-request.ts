@@ -1,0 +1,76 @@
+// Builds the Engine API request bodies that create a job container and copy files into it.
+import { posix } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import type { ComposeJson, JobContainerFile, JobContainerSpec } from './container-spec.ts';
+
+export function buildCreateRequest(spec: JobContainerSpec, mounts: object, networkMode: string): ComposeJson {
+  const { service } = spec;
+  return {
+    Image: spec.image,
+    ...(spec.entrypoint === null ? {} : { Entrypoint: spec.entrypoint.length === 0 ? [''] : spec.entrypoint }),
+    ...(spec.command === null ? {} : { Cmd: spec.command }),
+    User: spec.user,
+    WorkingDir: spec.workingDir,
+    Env: Object.entries(spec.environment).map(([name, value]) => `${name}=${value}`),
+    Labels: spec.labels,
+    Healthcheck: { Test: ['NONE'] },
+    Tty: false,
+    HostConfig: {
+      NetworkMode: networkMode,
+      ...mounts,
+      RestartPolicy: { Name: 'no' },
+      // An init process reaps the orphaned children of a script.
+      Init: true,
+      // Hook signals, and the outcome after a crash, are read from the log, so the service's log driver is not used.
+      LogConfig: { Type: 'json-file', Config: { 'max-size': '64m', 'max-file': '2' } },
+      Privileged: service.privileged === true,
+      ReadonlyRootfs: service.read_only === true,
+      CapAdd: service.cap_add ?? null,
+      CapDrop: service.cap_drop ?? null,
+      SecurityOpt: service.security_opt ?? null,
+      GroupAdd: (service.group_add ?? []).map(String),
+      ExtraHosts: (service.extra_hosts ?? []).map((entry: string) => entry.replace('=', ':')),
+      Dns: service.dns ?? [],
+      DnsSearch: service.dns_search ?? [],
+      DnsOptions: service.dns_opt ?? [],
+      ...(service.userns_mode ? { UsernsMode: service.userns_mode } : {}),
+      ...(service.shm_size ? { ShmSize: Number(service.shm_size) } : {}),
+      Tmpfs: Object.fromEntries(
+        [service.tmpfs ?? []].flat().map((entry: string) => {
+          const [target = '', ...rest] = entry.split(':');
+          return [target, rest.join(':')];
+        }),
+      ),
+    },
+  };
+}
+
+/** Packs small files into a ustar archive in memory. */
+export function packJobFiles(files: readonly JobContainerFile[]): Buffer {
+  const blocks: Buffer[] = [];
+  for (const { path, mode, uid, gid, content } of files) {
+    const bytes = Buffer.from(content, 'utf8');
+    const name = path.replace(/^\/+/, '');
+    const folder = Buffer.byteLength(name) <= 100 ? '' : posix.dirname(name);
+    const base = folder === '' ? name : posix.basename(name);
+    if (Buffer.byteLength(base) > 100 || Buffer.byteLength(folder) > 155)
+      throw new Fault('ENGINE_REFUSED', `cannot copy ${path} into the job container: the path is too long`);
+    const header = Buffer.alloc(512);
+    const writeOctal = (value: number, offset: number, width: number) =>
+      header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
+    header.write(base, 0, 'utf8');
+    writeOctal(mode & 0o7777, 100, 8);
+    writeOctal(uid, 108, 8);
+    writeOctal(gid, 116, 8);
+    writeOctal(bytes.length, 124, 12);
+    writeOctal(0, 136, 12);
+    header.write('        ', 148, 'latin1');
+    header.write('0', 156, 'latin1');
+    header.write('ustar\x0000', 257, 'latin1');
+    header.write(folder, 345, 'utf8');
+    const sum = header.reduce((total, byte) => total + byte, 0);
+    header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
+    blocks.push(header, bytes, Buffer.alloc((512 - (bytes.length % 512)) % 512));
+  }
+  return Buffer.concat([...blocks, Buffer.alloc(1024)]);
+}

@@ -1,0 +1,221 @@
+// The JobRunner port on the Docker Engine API: creates, watches, stops and removes job containers.
+
+import { Fault } from '../../../core/fault.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { LogLine } from '../../../ports/container-engine.ts';
+import type { JobState } from '../../../ports/hooks.ts';
+import type { JobInput, JobRunner } from '../../../ports/job-runner.ts';
+import { openApiClient } from '../api/client.ts';
+import { type Environment, resolveEngineHost } from '../api/endpoint.ts';
+import { FrameReader } from '../api/log-stream.ts';
+import { type ApiContainer, composeLabel } from '../api/objects.ts';
+import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './container-spec.ts';
+import { buildCreateRequest, packJobFiles } from './create-request.ts';
+import { toEngineMounts } from './mounts.ts';
+import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './resources.ts';
+
+export interface JobRunnerOptions {
+  /** The engine address. By default it is resolved as the Docker CLI does. */
+  readonly host?: string;
+  readonly clock: Clock;
+  readonly environment?: Environment;
+  readonly callMs?: number;
+}
+
+const DEFAULT_CALL_MS = 30_000;
+const STOP_GRACE_SECONDS = 5;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
+const POLL_MS = 100;
+
+interface ApiContainerState {
+  readonly Status: string;
+  readonly Running: boolean;
+  readonly ExitCode: number;
+  readonly FinishedAt: string;
+}
+
+export function openJobRunner(options: JobRunnerOptions): JobRunner {
+  const { clock } = options;
+  const environment = options.environment ?? process.env;
+  const callMs = options.callMs ?? DEFAULT_CALL_MS;
+  const host =
+    options.host === undefined
+      ? resolveEngineHost(environment)
+      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+  const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
+  const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
+
+  async function inspectState(name: string, signal: AbortSignal): Promise<ApiContainerState | null> {
+    try {
+      return (await client.json<{ State: ApiContainerState }>({ method: 'GET', path: path(name, '/json'), signal }))
+        .State;
+    } catch (error) {
+      if (error instanceof Fault && error.data['status'] === 404) return null;
+      throw error;
+    }
+  }
+
+  async function listContainers(labels: readonly string[], signal: AbortSignal): Promise<readonly ApiContainer[]> {
+    const filters = JSON.stringify({ label: labels });
+    return client.json({ method: 'GET', path: '/containers/json', query: { all: 1, filters }, signal });
+  }
+
+  async function waitFor(description: string, signal: AbortSignal, isDone: () => Promise<boolean>): Promise<void> {
+    const untilMs = clock.nowMs() + callMs;
+    while (!(await isDone())) {
+      if (clock.nowMs() > untilMs) throw new Fault('ENGINE_TIMEOUT', `timed out waiting for ${description}`);
+      await clock.sleep(POLL_MS, signal);
+    }
+  }
+
+  async function remove(name: string, signal: AbortSignal): Promise<void> {
+    // `v` removes the container's anonymous volumes. Docker never removes named volumes this way.
+    await client
+      .send({ method: 'DELETE', path: path(name), query: { force: true, v: true }, accept: [404], signal })
+      .catch((error: unknown) => {
+        if (!(error instanceof Fault) || !/already in progress/.test(error.message)) throw error;
+      });
+    await waitFor(`the removal of ${name}`, signal, async () => (await inspectState(name, signal)) === null);
+  }
+
+  const startContainer = (name: string, signal: AbortSignal) =>
+    client.send({ method: 'POST', path: path(name, '/start'), accept: [304], signal });
+
+  /** A service without a container has no anonymous volumes yet, and its other mounts are in `spec.mounts`. */
+  async function resolveVolumesFrom(input: JobInput, spec: JobContainerSpec, signal: AbortSignal): Promise<string[]> {
+    const labels = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.oneOff}=False`];
+    const entries: string[] = [];
+    for (const { kind, name, readOnly } of spec.volumesFrom) {
+      const container =
+        kind === 'container'
+          ? name
+          : (await listContainers([...labels, `${composeLabel.service}=${name}`], signal))[0]?.Id;
+      if (container !== undefined) entries.push(readOnly ? `${container}:ro` : container);
+    }
+    return entries;
+  }
+
+  async function start(input: JobInput, signal: AbortSignal): Promise<void> {
+    const existing = await inspectState(input.name, signal);
+    if (existing !== null && existing.Status !== 'created') return;
+    // A container that never started may lack its files, so it is recreated. Remove only containers of this project and
+    // this controller: another controller on the same engine may use the same stack or project name.
+    const ownerLabels = [`${jobLabels.owner}=${input.owner}`, `${composeLabel.project}=${input.desired.project}`];
+    for (const { Id, Labels } of await listContainers(ownerLabels, signal))
+      if (isProjectUnder(input.home, Labels)) await remove(Id, signal);
+    const spec = buildJobContainerSpec(input);
+    const mounts = {
+      ...toEngineMounts(spec.mounts, (await client.version()).api),
+      VolumesFrom: await resolveVolumesFrom(input, spec, signal),
+    };
+    for (const key of spec.networks) await ensureNetwork(client, input, spec, key, signal);
+    for (const mount of spec.mounts) if (mount.key !== null) await ensureVolume(client, input, spec, mount, signal);
+    const [first, ...others] = spec.networks.map((key) => getNetworkName(input, spec, key));
+    const { Id: id } = await client.json<{ Id: string }>({
+      method: 'POST',
+      path: '/containers/create',
+      query: { name: spec.name },
+      body: buildCreateRequest(spec, mounts, first ?? (await resolveNetworkMode(client, input, spec, signal))),
+      signal,
+    });
+    // Older engines accept only one network at creation, so the others are connected afterwards.
+    for (const network of others)
+      await client.send({
+        method: 'POST',
+        path: `/networks/${encodeURIComponent(network)}/connect`,
+        body: { Container: id },
+        signal,
+      });
+    if (spec.files.length > 0)
+      await client.send({
+        method: 'PUT',
+        path: path(id, '/archive'),
+        query: { path: '/' },
+        body: packJobFiles(spec.files),
+        signal,
+      });
+    await startContainer(id, signal);
+  }
+
+  async function watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number> {
+    const body = await client.stream({
+      method: 'GET',
+      path: path(name, '/logs'),
+      query: { stdout: true, stderr: true, follow: true, tail: 'all' },
+      signal,
+    });
+    const reader = new FrameReader();
+    try {
+      for await (const chunk of body as AsyncIterable<Buffer>) for (const line of reader.push(chunk)) onLine(line);
+      for (const line of reader.flush()) onLine(line);
+    } catch (error) {
+      signal.throwIfAborted();
+      throw new Fault('ENGINE_UNREACHABLE', `lost the connection to the Docker engine while job ${name} was running`, {
+        cause: error,
+      });
+    } finally {
+      body.destroy();
+    }
+    // The log stream closes shortly before the engine records the exit code. It also closes when the engine stops.
+    let exitCode: number | null = null;
+    await waitFor(`job ${name} to exit`, signal, async () => {
+      const state = await inspectState(name, signal);
+      if (state === null) throw new Fault('ENGINE_REFUSED', `container ${name} was removed while its job was running`);
+      if (!state.Running) exitCode = state.ExitCode;
+      return exitCode !== null;
+    });
+    return exitCode ?? -1;
+  }
+
+  return {
+    start,
+    watch,
+    async find(name, signal): Promise<JobState> {
+      const state = await inspectState(name, signal);
+      if (state === null) return { kind: 'absent' };
+      if (state.Running || state.Status === 'restarting') return { kind: 'running' };
+      return state.Status === 'created' ? { kind: 'created' } : { kind: 'ended', exitCode: state.ExitCode };
+    },
+    async kill(name, signal) {
+      await client
+        .send({
+          method: 'POST',
+          path: path(name, '/stop'),
+          query: { t: STOP_GRACE_SECONDS },
+          accept: [304, 404],
+          deadlineMs: callMs + STOP_GRACE_SECONDS * 1_000,
+          signal,
+        })
+        .catch((error: unknown) => {
+          // A paused or stuck container cannot be stopped, so it is killed below.
+          if (!(error instanceof Fault) || error.code !== 'ENGINE_REFUSED') throw error;
+        });
+      await waitFor(`container ${name} to stop`, signal, async () => {
+        const state = await inspectState(name, signal);
+        if (!state?.Running) return true;
+        await client.send({
+          method: 'POST',
+          path: path(name, '/kill'),
+          query: { signal: 'KILL' },
+          accept: [404, 409],
+          signal,
+        });
+        return false;
+      });
+    },
+    remove,
+    async expired(home, nowMs, signal) {
+      const names: string[] = [];
+      for (const { Id, Labels } of await listContainers([jobLabels.ttl], signal)) {
+        if (!isProjectUnder(home, Labels)) continue;
+        const state = await inspectState(Id, signal);
+        const ttlMs = Number(Labels?.[jobLabels.ttl]);
+        // A container that is still being created has no finish time.
+        const hasEnded = state?.Status === 'exited' || state?.Status === 'dead';
+        if (hasEnded && Date.parse(state.FinishedAt) + ttlMs <= nowMs) names.push(Id);
+      }
+      return names;
+    },
+    close: () => client.close(),
+  };
+}

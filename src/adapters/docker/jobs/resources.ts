@@ -1,0 +1,115 @@
+// Finds or creates the networks and volumes that a job needs, possibly before its stack is deployed.
+import { Fault } from '../../../core/fault.ts';
+import type { JobInput } from '../../../ports/job-runner.ts';
+import type { ApiClient } from '../api/client.ts';
+import { type ApiContainer, composeLabel } from '../api/objects.ts';
+import { chownVolumeRoot } from '../volume-owner.ts';
+import type { ComposeJson, JobContainerMount, JobContainerSpec } from './container-spec.ts';
+
+export function getNetworkName(input: JobInput, spec: JobContainerSpec, key: string): string {
+  return spec.project.networks[key].name ?? `${input.desired.project}_${key}`;
+}
+
+export async function resolveNetworkMode(
+  client: ApiClient,
+  input: JobInput,
+  spec: JobContainerSpec,
+  signal: AbortSignal,
+): Promise<string> {
+  const parent = /^service:(.+)$/.exec(spec.networkMode ?? '')?.[1];
+  if (parent === undefined) return spec.networkMode ?? 'none';
+  const label = [`${composeLabel.project}=${input.desired.project}`, `${composeLabel.service}=${parent}`];
+  const [found] = await client.json<readonly ApiContainer[]>({
+    method: 'GET',
+    path: '/containers/json',
+    query: { filters: JSON.stringify({ label: [...label, `${composeLabel.oneOff}=False`] }) },
+    signal,
+  });
+  if (!found)
+    throw new Fault('ENGINE_REFUSED', `the job shares the network of service ${parent}, which is not running`);
+  return `container:${found.Id}`;
+}
+
+/** Creates a missing network with Compose's labels and config hash, so that a later `up` adopts it. */
+export async function ensureNetwork(
+  client: ApiClient,
+  input: JobInput,
+  spec: JobContainerSpec,
+  key: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const name = getNetworkName(input, spec, key);
+  const existing = await client.json<readonly { readonly Name: string }[]>({
+    method: 'GET',
+    path: '/networks',
+    query: { filters: JSON.stringify({ name: [name] }) },
+    signal,
+  });
+  if (existing.some((network) => network.Name === name)) return;
+  const definition = spec.project.networks[key];
+  if (definition.external) throw new Fault('ENGINE_REFUSED', `the external network ${name} does not exist`);
+  const { desired } = input;
+  const hash = desired.networks.find((network) => network.key === key)?.hash ?? '';
+  const ipam = definition.ipam ?? {};
+  await client.send({
+    method: 'POST',
+    path: '/networks/create',
+    body: {
+      Name: name,
+      Driver: definition.driver ?? 'bridge',
+      Options: definition.driver_opts ?? {},
+      Internal: definition.internal === true,
+      Attachable: definition.attachable === true,
+      EnableIPv6: definition.enable_ipv6 === true,
+      IPAM: {
+        ...(ipam.driver ? { Driver: ipam.driver } : {}),
+        Config: (ipam.config ?? []).map((pool: ComposeJson) => ({
+          ...(pool.subnet ? { Subnet: pool.subnet } : {}),
+          ...(pool.ip_range ? { IPRange: pool.ip_range } : {}),
+          ...(pool.gateway ? { Gateway: pool.gateway } : {}),
+          ...(pool.aux_addresses ? { AuxiliaryAddresses: pool.aux_addresses } : {}),
+        })),
+      },
+      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.network, key, hash) },
+    },
+    signal,
+  });
+}
+
+export async function ensureVolume(
+  client: ApiClient,
+  input: JobInput,
+  spec: JobContainerSpec,
+  mount: JobContainerMount,
+  signal: AbortSignal,
+): Promise<void> {
+  const key = mount.key ?? '';
+  const volumePath = `/volumes/${encodeURIComponent(mount.source)}`;
+  if ((await client.send({ method: 'GET', path: volumePath, accept: [404], signal })).status !== 404) return;
+  const definition = spec.project.volumes[key];
+  if (definition.external) throw new Fault('ENGINE_REFUSED', `the external volume ${mount.source} does not exist`);
+  const { desired } = input;
+  const hash = desired.volumes.find((volume) => volume.key === key)?.hash ?? '';
+  await client.send({
+    method: 'POST',
+    path: '/volumes/create',
+    body: {
+      Name: mount.source,
+      Driver: definition.driver ?? 'local',
+      DriverOpts: definition.driver_opts ?? {},
+      Labels: { ...(definition.labels ?? {}), ...buildComposeLabels(input, composeLabel.volume, key, hash) },
+    },
+    signal,
+  });
+  const owner = desired.owners.find((entry) => entry.volume === key || entry.volume === mount.source);
+  if (owner) await chownVolumeRoot(client, mount.source, owner, spec.image, signal);
+}
+
+function buildComposeLabels({ desired }: JobInput, label: string, key: string, hash: string): Record<string, string> {
+  return {
+    [composeLabel.project]: desired.project,
+    [label]: key,
+    'com.docker.compose.version': desired.composeVersion,
+    ...(hash === '' ? {} : { [composeLabel.configHash]: hash }),
+  };
+}

@@ -1,0 +1,88 @@
+// Checks that Windlass in a container and the engine see the same directories. The engine resolves bind sources on its
+// own host, so a state directory that exists only in the container would give services empty mounts.
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { type ApiClient, openApiClient } from './api/client.ts';
+import { resolveEngineHost } from './api/endpoint.ts';
+
+export interface SharedDirectories {
+  readonly state: string;
+  readonly overlay: string | null;
+}
+
+const LIMITS = { deadlineMs: 10_000, maxBytes: 4 * 1024 * 1024, maxSockets: 1 };
+const MAX_PROBED_ENTRIES = 100;
+const NONEXISTENT_IMAGE = `sha256:${'0'.repeat(64)}`;
+
+/** Returns a check that throws PATH_NOT_SHARED. It does nothing outside a container, or after it has passed once. */
+export function createSharedPathCheck(host: string | undefined, directories: SharedDirectories): () => Promise<void> {
+  let isNeeded = isInContainer();
+  return async () => {
+    if (!isNeeded) return;
+    const client = openApiClient(resolveEngineHost({ ...process.env, ...(host ? { DOCKER_HOST: host } : {}) }), LIMITS);
+    try {
+      if (await isEngineLocal(client)) await assertSharedDirectories(client, directories);
+      isNeeded = false;
+    } finally {
+      client.close();
+    }
+  };
+}
+
+function isInContainer(): boolean {
+  return existsSync('/.dockerenv') || existsSync('/run/.containerenv') || 'KUBERNETES_SERVICE_HOST' in process.env;
+}
+
+/** A remote engine never shares our files. A TCP address is local if it is a proxy for the engine that runs us. */
+async function isEngineLocal(client: ApiClient): Promise<boolean> {
+  if (client.host.url.startsWith('unix:')) return true;
+  const mounts = await readFile('/proc/self/mountinfo', 'utf8');
+  const id = /\/([0-9a-f]{64})\/hostname \/etc\/hostname /.exec(mounts)?.[1];
+  if (id === undefined) return false;
+  return (await client.send({ method: 'GET', path: `/containers/${id}/json`, accept: [404] })).status === 200;
+}
+
+export async function assertSharedDirectories(client: ApiClient, directories: SharedDirectories): Promise<void> {
+  for (const setting of ['state', 'overlay'] as const) {
+    const path = directories[setting];
+    if (path === null || !(await differsOnEngine(client, path))) continue;
+    throw new Fault(
+      'PATH_NOT_SHARED',
+      `the ${setting} directory ${path} in this container is not ${path} on the Docker host; it needs the mount ${path}:${path}`,
+      { data: { setting, path } },
+    );
+  }
+}
+
+async function differsOnEngine(client: ApiClient, directory: string): Promise<boolean> {
+  // A new file also tells apart two directories with equal contents.
+  const marker = join(directory, `.windlass-probe-${randomUUID()}`);
+  try {
+    await writeFile(marker, '', { flag: 'wx' });
+  } catch {
+    // A read-only directory is compared by its entries. An unreadable one is reported where it is used.
+    const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
+    const paths = entries.filter((entry) => !entry.isSymbolicLink()).map((entry) => join(directory, entry.name));
+    return await isAnyMissingOnEngine(client, paths.slice(0, MAX_PROBED_ENTRIES));
+  }
+  try {
+    return await isAnyMissingOnEngine(client, [marker]);
+  } finally {
+    await rm(marker, { force: true });
+  }
+}
+
+/** The engine validates bind sources before it looks up the image, so this needs no image and creates nothing. */
+async function isAnyMissingOnEngine(client: ApiClient, paths: readonly string[]): Promise<boolean> {
+  const mounts = paths.map((path, index) => ({ Type: 'bind', Source: path, Target: `/${index}`, ReadOnly: true }));
+  const { status, body } = await client.send({
+    method: 'POST',
+    path: '/containers/create',
+    body: { Image: NONEXISTENT_IMAGE, HostConfig: { Mounts: mounts } },
+    accept: [400, 403, 404],
+  });
+  return status === 400 && body.includes('bind source path does not exist');
+}

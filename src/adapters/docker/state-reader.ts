@@ -1,0 +1,156 @@
+// Reads the engine's containers, networks, volumes and images, inspecting only containers whose details are not cached.
+
+import { Fault } from '../../core/fault.ts';
+import type { ContainerDetail, Observed, ObservedContainer } from '../../core/state/observed.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { ObserveOptions } from '../../ports/container-engine.ts';
+import { awaitAll, forEachConcurrently } from '../concurrency.ts';
+import type { ApiClient, ApiRequest } from './api/client.ts';
+import {
+  type ApiContainer,
+  type ApiImage,
+  type ApiInspect,
+  type ApiNetwork,
+  type ApiVolume,
+  composeLabel,
+  toContainerDetail,
+  toObservedContainer,
+  toObservedImage,
+  toObservedNetwork,
+  toObservedVolume,
+} from './api/objects.ts';
+import type { ContainerCache } from './container-cache.ts';
+import { findPortsWithoutListener } from './port-listeners.ts';
+
+interface EngineIdentity {
+  readonly id: string;
+  readonly name: string;
+  readonly api: string;
+  readonly version: string;
+}
+
+export interface StateReader {
+  identify(signal: AbortSignal | undefined): Promise<EngineIdentity>;
+  /** Returns null if the container does not exist. */
+  inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null>;
+  observe(input: ObserveOptions): Promise<Observed>;
+  /** Returns the Compose project of a network or volume as last observed, or an empty string. */
+  findProject(kind: 'network' | 'volume', id: string): string;
+}
+
+export const containerPath = (id: string, suffix = ''): string => `/containers/${encodeURIComponent(id)}${suffix}`;
+
+export function createStateReader(
+  client: ApiClient,
+  cache: ContainerCache,
+  clock: Clock,
+  inspectConcurrency: number,
+): StateReader {
+  const isLocal = client.host.url.startsWith('unix://');
+  let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
+  let identity: EngineIdentity | null = null;
+
+  async function identify(signal: AbortSignal | undefined): Promise<EngineIdentity> {
+    const { api, engine } = await client.version();
+    const { ID, Name } = await client.json<{ ID?: string; Name?: string }>({ method: 'GET', path: '/info', signal });
+    identity = { id: ID ?? '', name: Name ?? '', api, version: engine };
+    return identity;
+  }
+
+  async function inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null> {
+    try {
+      return await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
+    } catch (error) {
+      if (isNotFound(error)) return null;
+      throw error;
+    }
+  }
+
+  async function observe(input: ObserveOptions): Promise<Observed> {
+    const { signal } = input;
+    const atMs = clock.nowMs();
+    const list = <T>(listPath: string, query?: ApiRequest['query']) =>
+      client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
+    const [engine, containers, networks, volumes, images] = await awaitAll([
+      identity ?? identify(signal),
+      list<readonly ApiContainer[]>('/containers/json', { all: 1 }),
+      list<readonly ApiNetwork[]>('/networks'),
+      list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
+      list<readonly ApiImage[]>('/images/json'),
+    ]).catch((error: unknown) => {
+      // A different engine may be at this address after reconnecting.
+      if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
+      throw error;
+    });
+    const observedNetworks = networks.map(toObservedNetwork);
+    const observedVolumes = (volumes.Volumes ?? []).map(toObservedVolume);
+    owners = {
+      network: new Map(observedNetworks.map((network) => [network.id, network.project])),
+      volume: new Map(observedVolumes.map((volume) => [volume.name, volume.project])),
+    };
+    cache.syncContainers(
+      new Map(containers.map((container) => [container.Id, container.Labels?.[composeLabel.project] ?? ''])),
+    );
+
+    const wanted = typeof input.inspect === 'string' ? null : new Set(input.inspect);
+    const missing = containers.filter(
+      (container) =>
+        input.inspect !== 'known' &&
+        cache.getDetail(container.Id) === null &&
+        (wanted === null || wanted.has(container.Labels?.[composeLabel.project] ?? '')),
+    );
+    const fresh = new Map<string, ContainerDetail | null>();
+    const loadDetail = async (container: ApiContainer): Promise<void> => {
+      const version = cache.getVersion(container.Id);
+      const found = await inspect(container.Id, signal).catch((error: unknown) => {
+        // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
+        if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
+        throw error;
+      });
+      if (found === undefined) return;
+      const detail = found === null ? null : toContainerDetail(found);
+      fresh.set(container.Id, detail);
+      if (detail !== null) cache.putDetail(container.Id, version, detail);
+    };
+    await forEachConcurrently(missing, inspectConcurrency, loadDetail);
+    const shared = new Set(
+      containers
+        .filter((container) => wanted?.has(container.Labels?.[composeLabel.project] ?? ''))
+        .flatMap(({ Id }) => (fresh.get(Id) ?? cache.getDetail(Id))?.shares.map(({ id }) => id) ?? []),
+    );
+    const others = containers.filter(({ Id }) => shared.has(Id) && !fresh.has(Id) && cache.getDetail(Id) === null);
+    await forEachConcurrently(others, inspectConcurrency, loadDetail);
+
+    const portsWithoutListener = isLocal
+      ? await findPortsWithoutListener(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
+      : new Map<string, readonly number[]>();
+    const observed: ObservedContainer[] = [];
+    for (const container of containers) {
+      const inspected = fresh.get(container.Id);
+      // The container was removed between the list and the inspect.
+      if (inspected === null) continue;
+      observed.push(
+        toObservedContainer(
+          container,
+          cache.wasStoppedManually(container.Id),
+          inspected ?? cache.getDetail(container.Id),
+          portsWithoutListener.get(container.Id),
+        ),
+      );
+    }
+    return {
+      engineId: engine.id,
+      atMs,
+      containers: observed,
+      networks: observedNetworks,
+      volumes: observedVolumes,
+      images: images.map(toObservedImage),
+    };
+  }
+
+  return { identify, inspect, observe, findProject: (kind, id) => owners[kind].get(id) ?? '' };
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof Fault && error.data['status'] === 404;
+}

@@ -1,0 +1,92 @@
+// Sets the owner and mode of a volume's root directory through a temporary helper container that is never started.
+import { createHash } from 'node:crypto';
+import { Fault } from '../../core/fault.ts';
+import type { ApiClient } from './api/client.ts';
+
+const MOUNT_POINT = 'windlass-volume';
+/** Marks helper containers, so that those left by a crash can be found. */
+export const helperLabel = 'dev.windlass.helper';
+/** Records the host and process that created a helper container. */
+export const helperOwnerLabel = 'dev.windlass.helper-owner';
+
+export async function chownVolumeRoot(
+  client: ApiClient,
+  volume: string,
+  owner: { readonly mode: string; readonly uid: number; readonly gid: number },
+  image: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const mode = /^[0-7]{3,5}$/.test(owner.mode) ? Number.parseInt(owner.mode, 8) : Number.NaN;
+  if (Number.isNaN(mode) || mode > 0o7777 || !isOwnerId(owner.uid) || !isOwnerId(owner.gid)) {
+    throw new Error(`invalid volume owner: ${JSON.stringify(owner)}`);
+  }
+  // Fail if the volume is missing. Mounting it would create it without labels, and Compose would not recognise it.
+  await client.send({ method: 'GET', path: `/volumes/${encodeURIComponent(volume)}`, signal });
+  // The name depends only on the volume, so a helper left by a crash is found and replaced.
+  const name = `windlass-volume-owner-${createHash('sha256').update(volume).digest('hex').slice(0, 16)}`;
+  await removeHelper(client, name);
+  const { Id: id } = await client.json<{ Id: string }>({
+    method: 'POST',
+    path: '/containers/create',
+    query: { name },
+    body: {
+      Image: image,
+      // The entrypoint never runs, but Docker refuses to create a container without a command.
+      Entrypoint: ['true'],
+      Labels: { [helperLabel]: 'volume-owner' },
+      NetworkDisabled: true,
+      HostConfig: {
+        NetworkMode: 'none',
+        Mounts: [{ Type: 'volume', Source: volume, Target: `/${MOUNT_POINT}`, VolumeOptions: { NoCopy: true } }],
+      },
+    },
+    signal,
+  });
+  try {
+    await client.send({
+      method: 'PUT',
+      path: `/containers/${id}/archive`,
+      query: { path: '/', noOverwriteDirNonDir: true },
+      body: packEmptyDirectory(MOUNT_POINT, mode, owner.uid, owner.gid),
+      signal,
+    });
+  } finally {
+    // Clean up even after an abort. A failed cleanup must not hide the original error.
+    await removeHelper(client, id).catch((error: unknown) => {
+      if (!(error instanceof Fault)) throw error;
+    });
+  }
+}
+
+async function removeHelper(client: ApiClient, idOrName: string): Promise<void> {
+  await client.send({
+    method: 'DELETE',
+    path: `/containers/${idOrName}`,
+    query: { force: true, v: false },
+    accept: [404, 409],
+  });
+}
+
+function isOwnerId(id: number): boolean {
+  // The tar header has space for seven octal digits.
+  return Number.isInteger(id) && id >= 0 && id <= 0o7777777;
+}
+
+/** Builds a ustar archive of one empty directory. Extracting it leaves the contents of the volume untouched. */
+function packEmptyDirectory(name: string, mode: number, uid: number, gid: number): Buffer {
+  const header = Buffer.alloc(512);
+  const writeOctal = (value: number, offset: number, width: number) =>
+    header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
+  header.write(`${name}/`, 0, 'latin1');
+  writeOctal(mode, 100, 8);
+  writeOctal(uid, 108, 8);
+  writeOctal(gid, 116, 8);
+  writeOctal(0, 124, 12);
+  writeOctal(0, 136, 12);
+  header.write('        ', 148, 'latin1');
+  header.write('5', 156, 'latin1');
+  header.write('ustar\x0000', 257, 'latin1');
+  const sum = header.reduce((total, byte) => total + byte, 0);
+  header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
+  return Buffer.concat([header, Buffer.alloc(1024)]);
+}

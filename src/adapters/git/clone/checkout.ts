@@ -1,0 +1,51 @@
+// Opens the operator's checkout for `windlass init`: git lists the files, and their text comes from the disk.
+import { lstatSync, readFileSync, statSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import type { Checkout } from '../../../core/init/checkout.ts';
+import { MAX_TEXT_BYTES } from '../../../core/spec/yaml.ts';
+import { run } from '../../process/run.ts';
+import { openCloneGit } from './run-git.ts';
+
+const isAbsent = (error: unknown): boolean =>
+  ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
+
+export async function openCheckout(folder: string): Promise<Checkout> {
+  const git = openCloneGit({ folder: resolve(folder), run, env: process.env });
+  const listFiles = async (...args: string[]): Promise<string[]> => {
+    const { stdout } = await git.readBytes(['ls-files', '-z', ...args]);
+    return Buffer.from(stdout).toString().split('\0').slice(0, -1);
+  };
+  const [staged, untracked, prefix, originUrl] = await Promise.all([
+    listFiles('--stage'),
+    listFiles('--others', '--exclude-standard', '--', '*.yaml', '*.yml'),
+    git.find(['rev-parse', '--show-prefix']),
+    git.find(['config', '--get', 'remote.origin.url']),
+  ]);
+  const getPath = (entry: string): string => entry.slice(entry.indexOf('\t') + 1);
+  return {
+    folderName: basename(resolve(folder)),
+    originUrl,
+    prefix: prefix ?? '',
+    tracked: new Set(staged.map(getPath)),
+    submodules: staged.filter((entry) => entry.startsWith('160000 ')).map(getPath),
+    untracked,
+    exists(path) {
+      try {
+        lstatSync(join(folder, path));
+        return true;
+      } catch (error) {
+        // A path inside a folder that a container owns cannot be examined, which does not make it absent.
+        return !isAbsent(error);
+      }
+    },
+    read(path) {
+      try {
+        const stats = statSync(join(folder, path));
+        if (!stats.isFile()) return { refused: 'not-a-file' };
+        return stats.size > MAX_TEXT_BYTES ? { refused: 'too-large' } : readFileSync(join(folder, path), 'utf8');
+      } catch (error) {
+        return { refused: isAbsent(error) ? 'missing' : 'unreadable' };
+      }
+    },
+  };
+}

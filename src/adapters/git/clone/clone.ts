@@ -1,0 +1,423 @@
+// The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
+import { lstat, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import type {
+  Clone,
+  CloneBase,
+  CloneFile,
+  CloneHead,
+  CloneObject,
+  FileChange,
+  NewCommit,
+  NewTag,
+} from '../../../ports/clone.ts';
+import { type Run, run } from '../../process/run.ts';
+import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
+import { readSigningSetup } from './signing-key.ts';
+
+const MAX_FILE_BYTES = 1024 * 1024;
+const MAX_STATEMENTS = 20_000;
+/** Larger commits and tags are not treated as statements. */
+const MAX_STATEMENT_BYTES = 1024 * 1024;
+const MAX_OBJECTS_BYTES = 256 * 1024 * 1024;
+/** These entries exist in the git directory during a merge, cherry-pick, revert or rebase. */
+const IN_PROGRESS_MARKERS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
+const REGULAR_FILE_MODE = /^100(?:644|755)$/;
+const TRAILER = '^Windlass-Type: ';
+
+export interface CloneOptions {
+  /** Any folder inside the working tree. */
+  readonly folder: string;
+  readonly run: Run;
+  /** The operator's environment. Git receives only the variables that signing needs. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/** Throws CLONE_REFUSED if the folder is not in a git working tree. */
+export async function openClone({ folder, run, env }: CloneOptions): Promise<Clone> {
+  const git = openCloneGit({ folder, run, env });
+  const found = await git.tryRun([
+    'rev-parse',
+    '--show-toplevel',
+    '--absolute-git-dir',
+    '--show-object-format',
+    '--is-shallow-repository',
+  ]);
+  if (found.exitCode !== 0) {
+    // Git can also reject an existing clone, for example one that another user owns.
+    if (await isInsideClone(folder))
+      throw new Fault('CLONE_REFUSED', `git cannot open the clone that contains ${folder}`, {
+        data: { log: tailGitOutput(found.stderr) },
+      });
+    throw new Fault('CLONE_REFUSED', `${folder} is not in a git working tree; run this in your clone of the fleet`);
+  }
+  const [top = '', gitDir = '', format = '', shallow] = found.stdout.split('\n');
+  if (format !== 'sha1')
+    throw new Fault(
+      'CLONE_REFUSED',
+      `repositories with ${format} object ids are not supported; use a SHA-1 repository`,
+    );
+  return new GitClone({ folder: top, gitDir, isShallow: shallow === 'true' }, openCloneGit({ folder: top, run, env }), {
+    run,
+    env,
+  });
+}
+
+async function isInsideClone(folder: string): Promise<boolean> {
+  for (let current = resolve(folder); ; current = dirname(current)) {
+    if ((await lstat(join(current, '.git')).catch(() => null)) !== null) return true;
+    if (dirname(current) === current) return false;
+  }
+}
+
+/** Opens the clone that contains the current directory, with this process's environment. */
+export const openCurrentClone = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
+
+const trimNewline = (text: string): string => text.replace(/\n$/, '');
+
+interface BatchObject {
+  readonly oid: string;
+  readonly type: string;
+  readonly bytes: Uint8Array;
+}
+
+const isCommitOrTag = (object: BatchObject): object is CloneObject => object.type === 'commit' || object.type === 'tag';
+
+class GitClone implements Clone {
+  readonly folder: string;
+  readonly isShallow: boolean;
+  readonly #gitDir: string;
+  readonly #git: CloneGit;
+  readonly #system: Pick<CloneOptions, 'run' | 'env'>;
+
+  constructor(
+    location: { readonly folder: string; readonly gitDir: string; readonly isShallow: boolean },
+    git: CloneGit,
+    system: Pick<CloneOptions, 'run' | 'env'>,
+  ) {
+    this.folder = location.folder;
+    this.isShallow = location.isShallow;
+    this.#gitDir = location.gitDir;
+    this.#git = git;
+    this.#system = system;
+  }
+
+  async head(): Promise<CloneHead> {
+    const [commit, branch, ...busy] = await Promise.all([
+      this.#git.tryRun(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
+      this.#git.tryRun(['symbolic-ref', '--quiet', 'HEAD']),
+      ...IN_PROGRESS_MARKERS.map((name) => lstat(join(this.#gitDir, name)).catch(() => null)),
+    ]);
+    return {
+      commit: commit.exitCode === 0 ? trimNewline(commit.stdout) : null,
+      branch: branch.exitCode === 0 ? trimNewline(branch.stdout) : null,
+      isBusy: busy.some((marker) => marker !== null),
+    };
+  }
+
+  async file(commit: string, path: string): Promise<CloneFile | null> {
+    return (await this.#readFiles(commit, path)).find((file) => file.path === path) ?? null;
+  }
+
+  files(commit: string, folder: string): Promise<readonly CloneFile[]> {
+    return this.#readFiles(commit, `${folder}/`);
+  }
+
+  async readWorktreeFile(path: string): Promise<Uint8Array | null> {
+    await this.#refuseLinks(path);
+    const absolutePath = join(this.folder, path);
+    const stats = await lstat(absolutePath).catch(() => null);
+    if (stats === null) return null;
+    if (!stats.isFile() || stats.size > MAX_FILE_BYTES)
+      throw new Fault('CLONE_REFUSED', `${path} must be a regular file of at most 1 MiB`);
+    return new Uint8Array(await readFile(absolutePath));
+  }
+
+  async listDirtyPaths(paths: readonly string[]): Promise<readonly string[]> {
+    const { stdout } = await this.#git.run([
+      'status',
+      '--porcelain=v1',
+      '-z',
+      '--no-renames',
+      '--untracked-files=all',
+      '--ignore-submodules=all',
+      '--',
+      ...paths.map(toLiteralPathspec),
+    ]);
+    return stdout
+      .split('\0')
+      .filter((line) => line !== '')
+      .map((line) => line.slice(3));
+  }
+
+  async listFileCommits(path: string): Promise<readonly string[]> {
+    const { stdout } = await this.#git.run(['rev-list', '-10', 'HEAD', '--', toLiteralPathspec(path)]);
+    return stdout.split('\n').filter((line) => line !== '');
+  }
+
+  async history(commit: string, folder: string): Promise<readonly FileChange[]> {
+    const { stdout } = await this.#git.run([
+      'log',
+      '--format=%H',
+      `--max-count=${MAX_STATEMENTS}`,
+      '--raw',
+      '--no-abbrev',
+      '--no-renames',
+      '--full-history',
+      '-m',
+      '--end-of-options',
+      commit,
+      '--',
+      toLiteralPathspec(folder),
+    ]);
+    const changes: FileChange[] = [];
+    let currentCommit = '';
+    for (const line of stdout.split('\n')) {
+      if (/^[0-9a-f]{40}$/.test(line)) currentCommit = line;
+      const [, mode = '', oid = '', path] = /^:\d{6} (\d{6}) [0-9a-f]{40} ([0-9a-f]{40}) [A-Z]\t(.+)$/.exec(line) ?? [];
+      if (path !== undefined)
+        changes.push({ commit: currentCommit, path, oid: REGULAR_FILE_MODE.test(mode) ? oid : null });
+    }
+    return changes;
+  }
+
+  async bases(branches: readonly string[]): Promise<readonly CloneBase[]> {
+    const { stdout } = await this.#git.run([
+      'for-each-ref',
+      '--format=%(objecttype) %(objectname) %(refname)',
+      'refs/remotes/',
+      ...branches,
+    ]);
+    const refs = stdout.split('\n').flatMap((line) => {
+      const [, commit = '', ref = ''] = /^commit ([0-9a-f]{40}) (refs\/\S+)$/.exec(line) ?? [];
+      return ref === '' ? [] : [{ commit, ref }];
+    });
+    const remoteBases = refs.flatMap(({ commit, ref }): CloneBase[] => {
+      const [, name = '', short = ''] = /^refs\/remotes\/([^/]+\/(\S+))$/.exec(ref) ?? [];
+      const branch = `refs/heads/${short}`;
+      return branches.includes(branch) ? [{ name, branch, commit }] : [];
+    });
+    if (remoteBases.length > 0) return remoteBases;
+    return refs.flatMap(({ commit, ref }) =>
+      branches.includes(ref) ? [{ name: ref.replace('refs/heads/', ''), branch: ref, commit }] : [],
+    );
+  }
+
+  mergeBase(first: string, second: string): Promise<string | null> {
+    return this.#git.find(['merge-base', '--end-of-options', first, second]);
+  }
+
+  async firstParent(commit: string): Promise<string | null> {
+    const parent = await this.#git.find(['rev-parse', '--verify', '--quiet', `${commit}^1^{commit}`]);
+    // rev-parse gives the same result for a root commit and for an unreadable commit or parent. rev-list fails on the
+    // latter.
+    if (parent === null) await this.#git.run(['rev-list', '--max-count=1', '--parents', '--end-of-options', commit]);
+    return parent;
+  }
+
+  async descends(commit: string, ancestor: string): Promise<boolean> {
+    const { exitCode } = await this.#git.tryRun(['merge-base', '--is-ancestor', '--end-of-options', ancestor, commit]);
+    return exitCode === 0;
+  }
+
+  async statements(commit: string): Promise<readonly CloneObject[]> {
+    const [commits, tags] = await Promise.all([
+      this.#git.run(['rev-list', `--max-count=${MAX_STATEMENTS}`, `--grep=${TRAILER}`, '--end-of-options', commit]),
+      this.#git.run([
+        'for-each-ref',
+        '--format=%(objecttype) %(objectname)',
+        `--count=${MAX_STATEMENTS}`,
+        '--sort=-creatordate',
+        'refs/tags/windlass/',
+      ]),
+    ]);
+    const oids = [
+      ...tags.stdout.split('\n').flatMap((line) => (line.startsWith('tag ') ? [line.slice(4)] : [])),
+      ...commits.stdout.split('\n').filter((line) => line !== ''),
+    ];
+    return (await this.#readObjects(await this.#dropOversized([...new Set(oids)]))).filter(isCommitOrTag);
+  }
+
+  /** Drops oversized objects, so that one of them cannot make the whole batch fail. */
+  async #dropOversized(oids: readonly string[]): Promise<readonly string[]> {
+    if (oids.length === 0) return [];
+    const { stdout } = await this.#git.run(['cat-file', '--batch-check'], Buffer.from(`${oids.join('\n')}\n`));
+    return stdout.split('\n').flatMap((line) => {
+      const [, oid = '', size = ''] = /^([0-9a-f]{40}) [a-z]+ (\d+)$/.exec(line) ?? [];
+      return oid !== '' && Number(size) <= MAX_STATEMENT_BYTES ? [oid] : [];
+    });
+  }
+
+  async object(oid: string): Promise<CloneObject | null> {
+    return (await this.#readObjects([oid])).find(isCommitOrTag) ?? null;
+  }
+
+  signing() {
+    return readSigningSetup(this.#git, { ...this.#system, folder: this.folder });
+  }
+
+  async canBranch(name: string): Promise<boolean> {
+    const formatCheck = await this.#git.tryRun(['check-ref-format', '--branch', name]);
+    if (formatCheck.exitCode !== 0 || name.startsWith('-') || trimNewline(formatCheck.stdout) !== name) return false;
+    const { exitCode } = await this.#git.tryRun(['show-ref', '--verify', '--quiet', `refs/heads/${name}`]);
+    return exitCode !== 0;
+  }
+
+  async write(path: string, bytes: Uint8Array): Promise<void> {
+    await this.#refuseLinks(path);
+    const absolutePath = join(this.folder, path);
+    await mkdir(dirname(absolutePath), { recursive: true });
+    try {
+      await writeFile(absolutePath, bytes, { flag: 'wx' });
+    } catch (cause) {
+      const exists = (cause as NodeJS.ErrnoException).code === 'EEXIST';
+      throw new Fault('CLONE_REFUSED', exists ? `${path} already exists` : `cannot write ${path}`, { cause });
+    }
+  }
+
+  async commit({ message, files, sign, branch }: NewCommit): Promise<string> {
+    const head = await this.head();
+    const ref = branch === undefined ? head.branch : `refs/heads/${branch}`;
+    if (head.commit === null || ref === null)
+      throw new Fault('CLONE_REFUSED', 'cannot commit: check out a branch that has at least one commit');
+    // Check the lock before committing, or the branch would move and the index could not be updated to match.
+    if (files.length > 0 && (await lstat(join(this.#gitDir, 'index.lock')).catch(() => null)) !== null)
+      throw new Fault('CLONE_REFUSED', 'another git process is using this clone: .git/index.lock exists');
+    const written = await this.#writeBlobs(files);
+    const tree = await this.#writeTree(head.commit, written);
+    const result = await this.#git.sign(
+      // Statements must not have an encoding header, which git adds for any other encoding.
+      ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), '-p', head.commit, '-F', '-', tree],
+      message,
+      sign,
+    );
+    const commit = trimNewline(result.stdout);
+    const title = message.split('\n')[0] ?? '';
+    const before = branch === undefined ? head.commit : '0'.repeat(40);
+    await this.#git.run(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
+    if (branch !== undefined) await this.#git.run(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
+    for (const { path, bytes, oid } of written) {
+      await this.#git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
+      await this.#replaceFile(path, bytes);
+    }
+    return commit;
+  }
+
+  async tag({ name, message, commit }: NewTag): Promise<string> {
+    if ((await this.#git.tryRun(['check-ref-format', `refs/tags/${name}`])).exitCode !== 0)
+      throw new Fault('CLONE_REFUSED', `${name} is not a valid tag name`);
+    await this.#git.sign(
+      [
+        '-c',
+        'i18n.commitEncoding=UTF-8',
+        'tag',
+        '-s',
+        '--cleanup=verbatim',
+        '-F',
+        '-',
+        '--end-of-options',
+        name,
+        commit,
+      ],
+      message,
+      true,
+    );
+    const { stdout } = await this.#git.run(['rev-parse', '--verify', `refs/tags/${name}`]);
+    return trimNewline(stdout);
+  }
+
+  /**
+   * Reads the regular files at `path`. Throws CLONE_REFUSED if a blob is missing, so that its file does not appear
+   * deleted.
+   */
+  async #readFiles(commit: string, path: string): Promise<readonly CloneFile[]> {
+    const { stdout } = await this.#git.run(['ls-tree', '-lz', '--full-tree', commit, '--', path]);
+    const entries = stdout.split('\0').flatMap((line) => {
+      const [, mode = '', oid = '', size = '', name = ''] =
+        /^(\d{6}) blob ([0-9a-f]{40}) +(\S+)\t(.+)$/s.exec(line) ?? [];
+      if (REGULAR_FILE_MODE.test(mode) && !/^\d+$/.test(size)) throw createMissingBlobFault(name);
+      return REGULAR_FILE_MODE.test(mode) && Number(size) <= MAX_FILE_BYTES ? [{ oid, path: name }] : [];
+    });
+    const blobs = await this.#readObjects(entries.map(({ oid }) => oid));
+    return entries.map(({ oid, path: name }) => {
+      const blob = blobs.find((object) => object.oid === oid && object.type === 'blob');
+      if (!blob) throw createMissingBlobFault(name);
+      return { path: name, bytes: blob.bytes };
+    });
+  }
+
+  async #readObjects(oids: readonly string[]): Promise<readonly BatchObject[]> {
+    if (oids.length === 0) return [];
+    const { stdout } = await this.#git.readBytes(['cat-file', '--batch'], `${oids.join('\n')}\n`, MAX_OBJECTS_BYTES);
+    return [...parseBatchOutput(Buffer.from(stdout))];
+  }
+
+  async #writeBlobs(files: readonly CloneFile[]): Promise<readonly (CloneFile & { readonly oid: string })[]> {
+    const written: (CloneFile & { readonly oid: string })[] = [];
+    for (const file of files) {
+      await this.#refuseLinks(file.path);
+      const { stdout } = await this.#git.run(['hash-object', '-w', '--stdin'], file.bytes);
+      written.push({ ...file, oid: trimNewline(stdout) });
+    }
+    return written;
+  }
+
+  /** Writes the tree of `commit` plus these files, using a temporary index. */
+  async #writeTree(commit: string, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
+    if (files.length === 0)
+      return trimNewline((await this.#git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
+    const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
+    try {
+      const git = this.#git.withIndex(join(scratch, 'index'));
+      await git.run(['read-tree', commit]);
+      for (const { path, oid } of files)
+        await git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
+      return trimNewline((await git.run(['write-tree'])).stdout);
+    } finally {
+      await rm(scratch, { recursive: true, force: true });
+    }
+  }
+
+  /** Replaces the file in the working tree with the content that was just committed. */
+  async #replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+    const absolutePath = join(this.folder, path);
+    await mkdir(dirname(absolutePath), { recursive: true });
+    const temporaryPath = `${absolutePath}.windlass-new`;
+    await writeFile(temporaryPath, bytes);
+    await rename(temporaryPath, absolutePath);
+  }
+
+  /** Rejects a path that contains a symlink, which could lead outside the clone. */
+  async #refuseLinks(path: string): Promise<void> {
+    const parts = path.split('/');
+    for (let depth = 1; depth <= parts.length; depth++) {
+      const part = parts.slice(0, depth).join('/');
+      const stats = await lstat(join(this.folder, part)).catch(() => null);
+      if (stats?.isSymbolicLink()) throw new Fault('CLONE_REFUSED', `cannot use ${path}: ${part} is a symbolic link`);
+      if (stats === null) return;
+    }
+  }
+}
+
+const createMissingBlobFault = (path: string): Fault =>
+  new Fault('CLONE_REFUSED', `the content of ${path} is missing from this clone; run \`git fetch --refetch\``);
+
+const toLiteralPathspec = (path: string): string => `:(top,literal)${path}`;
+
+/** Parses `cat-file --batch` output (`OID TYPE SIZE LF bytes LF`) and skips missing objects. */
+function* parseBatchOutput(bytes: Buffer): Generator<BatchObject> {
+  let offset = 0;
+  while (offset < bytes.length) {
+    const end = bytes.indexOf(0x0a, offset);
+    if (end < 0) return;
+    const [, oid = '', type = '', size = ''] =
+      /^([0-9a-f]{40}) ([a-z]+) (\d+)$/.exec(bytes.toString('latin1', offset, end)) ?? [];
+    offset = end + 1;
+    if (oid === '') continue;
+    const content = bytes.subarray(offset, offset + Number(size));
+    offset += Number(size) + 1;
+    yield { oid, type, bytes: Uint8Array.from(content) };
+  }
+}

@@ -1,0 +1,185 @@
+// Runs git in the operator's clone, with their configuration and signing agents. Only those agents may prompt.
+import { readlinkSync } from 'node:fs';
+import { Fault } from '../../../core/fault.ts';
+import { ProcessError, type Run, type RunInput, type RunOutput } from '../../process/run.ts';
+
+/**
+ * The variables that signing needs. Windlass's secrets are excluded, as are GIT_DIR and others that select a
+ * repository.
+ */
+const INHERITED_VARIABLES = [
+  'PATH',
+  'HOME',
+  'USER',
+  'LOGNAME',
+  'LANG',
+  'LC_ALL',
+  'LC_CTYPE',
+  'TERM',
+  'TMPDIR',
+  'XDG_CONFIG_HOME',
+  'XDG_RUNTIME_DIR',
+  'DBUS_SESSION_BUS_ADDRESS',
+  'DISPLAY',
+  'WAYLAND_DISPLAY',
+  'XAUTHORITY',
+  'SSH_AUTH_SOCK',
+  'SSH_AGENT_PID',
+  'SSH_ASKPASS',
+  'SSH_ASKPASS_REQUIRE',
+  'SSH_SK_PROVIDER',
+  'GNUPGHOME',
+  'GPG_TTY',
+  'GPG_AGENT_INFO',
+  'PINENTRY_USER_DATA',
+  'GIT_CONFIG_GLOBAL',
+  'GIT_CONFIG_SYSTEM',
+  'GIT_CONFIG_NOSYSTEM',
+  'GIT_AUTHOR_NAME',
+  'GIT_AUTHOR_EMAIL',
+  'GIT_COMMITTER_NAME',
+  'GIT_COMMITTER_EMAIL',
+];
+
+const READ_MS = 60_000;
+/** Leaves time for the operator to find a security key or type a passphrase. */
+const SIGN_MS = 5 * 60_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+
+export interface CloneGit {
+  /** Returns the result for any exit code. */
+  tryRun(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
+  /** Throws CLONE_REFUSED with git's error output if the exit code is not 0. */
+  run(args: readonly string[], input?: string | Uint8Array): Promise<RunOutput>;
+  /** Returns the output, or null for exit code 1, which means "not found". Throws on other failures. */
+  find(args: readonly string[]): Promise<string | null>;
+  readBytes(args: readonly string[], input?: string, maxBytes?: number): Promise<RunOutput<Uint8Array>>;
+  /** Creates a commit or tag. A failure is SIGNING_FAILED if `isSigned` is set, and CLONE_REFUSED otherwise. */
+  sign(args: readonly string[], message: string, isSigned: boolean): Promise<RunOutput>;
+  /** Returns a runner that uses a separate index file and leaves the operator's index alone. */
+  withIndex(file: string): CloneGit;
+}
+
+export function buildOperatorEnvironment(env: Readonly<Record<string, string | undefined>>): Record<string, string> {
+  const inherited: Record<string, string> = {};
+  for (const name of INHERITED_VARIABLES) {
+    const value = env[name];
+    if (value !== undefined) inherited[name] = value;
+  }
+  // Git runs in its own process session, where gpg cannot find the terminal without GPG_TTY.
+  const tty = inherited['GPG_TTY'] === undefined && process.stdin.isTTY ? findTerminal() : null;
+  return {
+    ...inherited,
+    ...(tty === null ? {} : { GPG_TTY: tty }),
+    GIT_NO_REPLACE_OBJECTS: '1',
+    GIT_OPTIONAL_LOCKS: '0',
+    GIT_TERMINAL_PROMPT: '0',
+  };
+}
+
+function findTerminal(): string | null {
+  try {
+    const path = readlinkSync('/proc/self/fd/0');
+    return path.startsWith('/dev/') ? path : null;
+  } catch {
+    return null;
+  }
+}
+
+export function openCloneGit(options: {
+  readonly folder: string;
+  readonly run: Run;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly index?: string;
+}): CloneGit {
+  const { folder, run, index } = options;
+  const buildInput = (args: readonly string[], overrides: Partial<RunInput>): RunInput => ({
+    program: 'git',
+    // The operator's pager, hooks and fsmonitor must not affect what is read or committed.
+    args: [
+      '--no-pager',
+      '-c',
+      'core.hooksPath=/dev/null',
+      '-c',
+      'core.fsmonitor=false',
+      '-c',
+      'core.quotePath=false',
+      ...args,
+    ],
+    cwd: folder,
+    env: { ...buildOperatorEnvironment(options.env), ...(index === undefined ? {} : { GIT_INDEX_FILE: index }) },
+    deadlineMs: READ_MS,
+    maxOutputBytes: MAX_OUTPUT_BYTES,
+    ...overrides,
+  });
+  const asFault = (error: unknown): never => {
+    if (error instanceof ProcessError)
+      throw new Fault('CLONE_REFUSED', error.message, { cause: error, data: { log: tailGitOutput(error.stderr) } });
+    throw error;
+  };
+  const toCommandFault = (args: readonly string[], { stderr }: { readonly stderr: string }): Fault =>
+    new Fault('CLONE_REFUSED', `git ${args.find((arg) => !arg.startsWith('-') && !arg.includes('=')) ?? ''} failed`, {
+      data: { log: tailGitOutput(stderr) },
+    });
+  const attempt = async (args: readonly string[], input?: string | Uint8Array): Promise<RunOutput> =>
+    run(buildInput(args, input === undefined ? {} : { input })).catch(asFault);
+  return {
+    tryRun: attempt,
+    async run(args, input) {
+      const result = await attempt(args, input);
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result;
+    },
+    async find(args) {
+      const result = await attempt(args);
+      if (result.exitCode === 1) return null;
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result.stdout.replace(/\n$/, '');
+    },
+    async readBytes(args, input, maxBytes = MAX_OUTPUT_BYTES) {
+      const result = await run({
+        ...buildInput(args, { maxOutputBytes: maxBytes, ...(input === undefined ? {} : { input }) }),
+        encoding: 'buffer',
+      }).catch(asFault);
+      if (result.exitCode !== 0) throw toCommandFault(args, result);
+      return result;
+    },
+    async sign(args, message, isSigned) {
+      const result = await run(buildInput(args, { input: message, deadlineMs: SIGN_MS })).catch(asFault);
+      if (result.exitCode === 0) return result;
+      throw toCommitFault(result.stderr, isSigned);
+    },
+    withIndex: (file) => openCloneGit({ ...options, index: file }),
+  };
+}
+
+export const tailGitOutput = (text: string): readonly string[] => text.trimEnd().split('\n').slice(-12);
+
+/** Advice for common commit and signing errors. The first matching pattern wins. */
+const ERROR_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /identity unknown|tell me who you are|empty ident|auto-detect email/i,
+    'no git identity is configured; run git config user.name NAME and git config user.email ADDRESS',
+  ],
+  [
+    /user\.signing[kK]ey/,
+    'no signing key is configured; run git config gpg.format ssh, then git config user.signingkey FILE.pub',
+  ],
+  [
+    /incorrect passphrase|agent refused|No private key found|couldn't find key in agent/i,
+    'cannot use the SSH signing key; add it to your agent with ssh-add FILE',
+  ],
+  [/No secret key|skipped "/i, 'gpg cannot find the secret signing key; check gpg --list-secret-keys'],
+  [
+    /Inappropriate ioctl|No pinentry|cannot open '\/dev\/tty'/i,
+    'gpg could not ask for the passphrase; run export GPG_TTY=$(tty), or unlock the key in gpg-agent first',
+  ],
+];
+
+function toCommitFault(stderr: string, isSigned: boolean): Fault {
+  const advice = ERROR_ADVICE.find(([pattern]) => pattern.test(stderr))?.[1];
+  const code = isSigned ? 'SIGNING_FAILED' : 'CLONE_REFUSED';
+  return new Fault(code, advice ?? (isSigned ? 'git could not sign' : 'git could not commit'), {
+    data: { log: tailGitOutput(stderr) },
+  });
+}

@@ -1,0 +1,41 @@
+// Reads the credentials of a private source from files, which can be rotated while the controller runs.
+import { open } from 'node:fs/promises';
+import { Fault } from '../../../core/fault.ts';
+import type { Credentials } from '../git-command.ts';
+
+export interface SourceAccess extends Pick<Credentials, 'username' | 'sshKeyFile' | 'knownHostsFile'> {
+  /** The absolute path of a file with the token or password for HTTP(S). */
+  readonly passwordFile?: string;
+  /** The absolute path of the CA certificates that verify an HTTPS source. */
+  readonly caFile?: string;
+}
+
+/** This environment variable is used when no password file is configured. */
+export const PASSWORD_VARIABLE = 'WINDLASS_SOURCE_PASSWORD';
+const MAX_BYTES = 16 * 1024;
+
+/** Returns a function that rereads the file on every call. Its GIT_AUTH errors never include the content. */
+export function createCredentialReader(access: SourceAccess, env: NodeJS.ProcessEnv): () => Promise<Credentials> {
+  const { passwordFile, caFile: _ca, ...otherCredentials } = access;
+  return async () => {
+    const password = passwordFile === undefined ? env[PASSWORD_VARIABLE] : await readPasswordFile(passwordFile);
+    return password ? { ...otherCredentials, password } : otherCredentials;
+  };
+}
+
+async function readPasswordFile(path: string): Promise<string> {
+  const createFault = (reason: string): Fault => new Fault('GIT_AUTH', `the source's password file ${path} ${reason}`);
+  const file = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
+    throw createFault(`cannot be read: ${error.code}`);
+  });
+  try {
+    const stats = await file.stat();
+    if (!stats.isFile()) throw createFault('is not a regular file');
+    if (stats.size > MAX_BYTES) throw createFault('is too large for a password');
+    const text = (await file.readFile('utf8')).replace(/\r?\n$/, '');
+    if (text === '' || /[\r\n\0]/.test(text)) throw createFault('must contain exactly one non-empty line');
+    return text;
+  } finally {
+    await file.close();
+  }
+}

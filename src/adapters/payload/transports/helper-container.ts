@@ -1,0 +1,196 @@
+// Transfers a volume or folder by running GNU tar in a temporary container with no network, no logging and minimal
+// capabilities. The container is always removed, even after cancellation.
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Fault } from '../../../core/fault.ts';
+import type { ApiClient } from '../../docker/api/client.ts';
+import { classifyEngineError } from '../../docker/engine-errors.ts';
+import { helperLabel, helperOwnerLabel } from '../../docker/volume-owner.ts';
+import type { Programs } from '../../process/run.ts';
+import { awaitHelperRemoval } from '../helper-cleanup.ts';
+import {
+  buildTarCreateArguments,
+  buildTarExtractArguments,
+  readTar,
+  TAR_ENVIRONMENT,
+  writeTar,
+} from '../tar-command.ts';
+import {
+  describePayloadLocation,
+  getPayloadHostPath,
+  type PayloadLocation,
+  type PayloadTransport,
+} from './transport.ts';
+
+const MOUNT_POINT = '/payload';
+const PROBE_TIMEOUT_MS = 60_000;
+const REMOVE_TIMEOUT_MS = 30_000;
+const POLL_MS = 50;
+
+/** Reading other users' files needs DAC_READ_SEARCH, and reading `trusted.*` attributes needs SYS_ADMIN. */
+const READ_CAPABILITIES = ['DAC_READ_SEARCH', 'SYS_ADMIN'];
+const WRITE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'MKNOD', 'SETFCAP'];
+
+export function openHelperContainerTransport(options: {
+  readonly programs: Programs;
+  readonly client: ApiClient;
+  /** The complete environment for the docker CLI. */
+  readonly env: Readonly<Record<string, string>>;
+  /** An image that contains GNU tar. It is never pulled. */
+  readonly image: string | null;
+  /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
+  readonly owner: string;
+  readonly stallMs: number;
+}): PayloadTransport {
+  const { programs, client, env, image, stallMs } = options;
+  const gnuTarByImage = new Map<string, boolean>();
+
+  function buildRunArguments(
+    name: string,
+    location: PayloadLocation | null,
+    mode: 'read' | 'write',
+    capabilities: readonly string[],
+  ): string[] {
+    return [
+      'run',
+      `--name=${name}`,
+      `--label=${helperLabel}=payload`,
+      `--label=${helperOwnerLabel}=${options.owner}`,
+      '--rm',
+      '--sig-proxy=false',
+      ...(mode === 'write' ? ['--interactive'] : []),
+      '--pull=never',
+      '--network=none',
+      // A log driver would store a copy of the whole tar stream.
+      '--log-driver=none',
+      '--user=0:0',
+      '--workdir=/',
+      '--read-only',
+      '--security-opt=no-new-privileges',
+      '--security-opt=label=disable',
+      '--cap-drop=ALL',
+      ...capabilities.map((capability) => `--cap-add=${capability}`),
+      ...Object.entries(TAR_ENVIRONMENT).map(([key, value]) => `--env=${key}=${value}`),
+      ...(location === null ? [] : [`--mount=${formatMount(location, mode)}`]),
+      '--entrypoint=tar',
+      image ?? '',
+    ];
+  }
+
+  const newName = (): string => `windlass-payload-${randomUUID()}`;
+  const start = (args: readonly string[], signal: AbortSignal) =>
+    programs.spawnStream({ program: 'docker', args, cwd: '/', env, signal });
+
+  /** Waits until the container no longer exists, because it blocks the removal of its volume. */
+  async function remove(name: string): Promise<void> {
+    const signal = AbortSignal.timeout(REMOVE_TIMEOUT_MS);
+    for (;;) {
+      const { status } = await client.send({
+        method: 'DELETE',
+        path: `/containers/${name}`,
+        query: { force: true, v: false },
+        accept: [404, 409],
+        signal,
+      });
+      if (status === 404) return;
+      await pause(POLL_MS, undefined, { signal }).catch(() => {});
+    }
+  }
+
+  async function hasGnuTar(id: string, signal: AbortSignal): Promise<boolean> {
+    const cached = gnuTarByImage.get(id);
+    if (cached !== undefined) return cached;
+    const name = newName();
+    let hasFailed = false;
+    try {
+      const args = [...buildRunArguments(name, null, 'read', []), '--version'];
+      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_TIMEOUT_MS };
+      const { exitCode, stdout, stderr } = await programs.run(call);
+      if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
+      const isGnuTar = exitCode === 0 && stdout.includes('GNU tar');
+      gnuTarByImage.set(id, isGnuTar);
+      return isGnuTar;
+    } catch (error) {
+      hasFailed = true;
+      throw error;
+    } finally {
+      await awaitHelperRemoval(remove(name), hasFailed);
+    }
+  }
+
+  return {
+    kind: 'helper-container',
+    fidelity: 'exact',
+    async findObstacle(_location, { signal }) {
+      if (image === null) return 'no helper image is configured';
+      const path = `/images/${encodeURIComponent(image)}/json`;
+      const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
+      if (status === 404) return `the helper image ${image} is not present on the Docker engine`;
+      const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
+      return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
+    },
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
+      const name = newName();
+      let hasFailed = false;
+      try {
+        const create = buildTarCreateArguments(MOUNT_POINT, exclude);
+        const helper = await start(
+          [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
+          signal,
+        );
+        yield* readTar(helper, {
+          signal,
+          allowChanging,
+          displayName: describePayloadLocation(location),
+          stallMs,
+          onNotCaptured,
+          onStall,
+        });
+      } catch (error) {
+        hasFailed = true;
+        throw mapDockerError(error);
+      } finally {
+        await awaitHelperRemoval(remove(name), hasFailed);
+      }
+    },
+    async write(location, tar, { signal, hasTrustedAttributes }) {
+      const name = newName();
+      let hasFailed = false;
+      const capabilities = hasTrustedAttributes ? [...WRITE_CAPABILITIES, 'SYS_ADMIN'] : WRITE_CAPABILITIES;
+      try {
+        const extract = buildTarExtractArguments(MOUNT_POINT);
+        const helper = await start([...buildRunArguments(name, location, 'write', capabilities), ...extract], signal);
+        await writeTar(helper, tar, {
+          signal,
+          displayName: describePayloadLocation(location),
+          folder: getPayloadHostPath(location),
+          stallMs,
+        });
+      } catch (error) {
+        hasFailed = true;
+        throw mapDockerError(error);
+      } finally {
+        await awaitHelperRemoval(remove(name), hasFailed);
+      }
+    },
+  };
+}
+
+/** Separates failures of `docker run` itself (exit codes 125 and 137) from those of tar. */
+function mapDockerError(error: unknown): unknown {
+  if (!(error instanceof Fault) || (error.code !== 'PAYLOAD_FAILED' && error.code !== 'PAYLOAD_NO_SPACE')) return error;
+  const { exitCode, complaints } = error.data;
+  if (exitCode === 137) return new Fault('PAYLOAD_FAILED', 'the helper container was killed', { data: { exitCode } });
+  if (exitCode !== 125 || !Array.isArray(complaints)) return error;
+  return classifyEngineError(complaints.join('\n'), 'ENGINE_REFUSED', { exitCode });
+}
+
+/** Formats the value of `--mount`, which the docker CLI parses as CSV. */
+function formatMount(location: PayloadLocation, mode: 'read' | 'write'): string {
+  const quoteField = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
+  const fields =
+    location.kind === 'volume'
+      ? ['type=volume', `source=${location.name}`, `target=${MOUNT_POINT}`, 'volume-nocopy']
+      : ['type=bind', `source=${location.path}`, `target=${MOUNT_POINT}`];
+  return [...fields, ...(mode === 'read' ? ['readonly'] : [])].map(quoteField).join(',');
+}

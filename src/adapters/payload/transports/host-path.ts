@@ -1,0 +1,110 @@
+// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host.
+import { access, lstat, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import type { ApiClient } from '../../docker/api/client.ts';
+import { cleanEnvironment, ProcessError, type Programs } from '../../process/run.ts';
+import {
+  buildTarCreateArguments,
+  buildTarExtractArguments,
+  isNoSpaceMessage,
+  payloadNoSpaceFault,
+  readTar,
+  TAR_ENVIRONMENT,
+  writeTar,
+} from '../tar-command.ts';
+import { describePayloadLocation, getPayloadHostPath, type PayloadTransport } from './transport.ts';
+
+const PROBE_TIMEOUT_MS = 30_000;
+const SYNC_TIMEOUT_MS = 15 * 60_000;
+
+/**
+ * Returns the engine's data root, or null if this process does not share its file system. A Unix socket is no proof of
+ * that, because it can be mounted or forwarded.
+ */
+export async function findEngineDataRoot(client: ApiClient, signal: AbortSignal): Promise<string | null> {
+  if (!client.host.url.startsWith('unix:')) return null;
+  const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
+  if (!info.ID || !info.DockerRootDir) return null;
+  const id = await readFile(join(info.DockerRootDir, 'engine-id'), 'utf8').catch(() => '');
+  return id.trim() === info.ID ? info.DockerRootDir : null;
+}
+
+export function openHostPathTransport(options: {
+  readonly programs: Programs;
+  readonly client: ApiClient;
+  readonly isRoot: boolean;
+  readonly stallMs: number;
+}): PayloadTransport {
+  const { programs, client, stallMs } = options;
+  const env = cleanEnvironment(TAR_ENVIRONMENT);
+  const tarCommand = (args: readonly string[], signal: AbortSignal) => ({
+    program: 'tar',
+    args,
+    cwd: '/',
+    env,
+    signal,
+  });
+
+  async function hasGnuTar(signal: AbortSignal): Promise<boolean> {
+    try {
+      const { exitCode, stdout } = await programs.run({
+        ...tarCommand(['--version'], signal),
+        deadlineMs: PROBE_TIMEOUT_MS,
+      });
+      return exitCode === 0 && stdout.includes('GNU tar');
+    } catch (error) {
+      if (error instanceof ProcessError && error.kind === 'missing') return false;
+      throw error;
+    }
+  }
+
+  return {
+    kind: 'host-path',
+    fidelity: 'exact',
+    async findObstacle(location, { signal }) {
+      if (!options.isRoot) return 'Windlass is not running as root';
+      if (location.kind === 'volume' && !location.isAtMountpoint)
+        return 'the volume is mounted only while a container uses it';
+      if ((await findEngineDataRoot(client, signal)) === null)
+        return "Windlass cannot access the Docker engine's data root";
+      const stats = await lstat(getPayloadHostPath(location)).catch(() => null);
+      if (!stats?.isDirectory()) return `${getPayloadHostPath(location)} is not an accessible directory`;
+      return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
+    },
+    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
+      const child = await programs.spawnStream(
+        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude), signal),
+      );
+      yield* readTar(child, {
+        signal,
+        allowChanging,
+        displayName: describePayloadLocation(location),
+        stallMs,
+        onNotCaptured,
+        onStall,
+      });
+    },
+    async write(location, tar, { signal }) {
+      const folder = getPayloadHostPath(location);
+      await access(folder);
+      const child = await programs.spawnStream(tarCommand(buildTarExtractArguments(folder), signal));
+      await writeTar(child, tar, { signal, displayName: describePayloadLocation(location), folder, stallMs });
+      // The caller may delete the original after switching to this copy, so the copy must be on disk first.
+      const synced = await programs.run({
+        program: 'sync',
+        args: ['--file-system', folder],
+        cwd: '/',
+        env,
+        signal,
+        deadlineMs: SYNC_TIMEOUT_MS,
+      });
+      if (synced.exitCode !== 0) {
+        // A file system with delayed allocation may report a full disk only on sync.
+        if (isNoSpaceMessage(synced.stderr))
+          throw payloadNoSpaceFault({ displayName: describePayloadLocation(location), folder }, synced.stderr.trim());
+        throw new Fault('PAYLOAD_FAILED', `cannot sync ${describePayloadLocation(location)} to disk: ${synced.stderr}`);
+      }
+    },
+  };
+}

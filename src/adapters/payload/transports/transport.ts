@@ -1,0 +1,52 @@
+// The interface of a transport, which moves uncompressed tars in and out of a volume or folder. The caller compresses
+// and validates them.
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+
+/** A volume or folder that is known to exist. */
+export type PayloadLocation =
+  | {
+      readonly kind: 'volume';
+      readonly name: string;
+      readonly mountpoint: string;
+      /** False for volumes, such as NFS ones, that the engine mounts only while a container uses them. */
+      readonly isAtMountpoint: boolean;
+    }
+  | { readonly kind: 'folder'; readonly path: string };
+
+export interface TransportReadOptions {
+  readonly signal: AbortSignal;
+  readonly exclude: readonly string[];
+  readonly allowChanging: boolean;
+  /** Called before the stream ends, once for each thing that the tar omits. */
+  readonly onNotCaptured: (message: string) => void;
+  /** Receives a warning when the transfer stalls, before it times out. */
+  readonly onStall?: ((message: string) => void) | undefined;
+}
+
+export interface TransportWriteOptions {
+  readonly signal: AbortSignal;
+  readonly root: PayloadRecord['root'];
+  /** Whether the payload has `trusted.*` extended attributes, which only a privileged process may set. */
+  readonly hasTrustedAttributes: boolean;
+}
+
+export interface PayloadTransport {
+  readonly kind: PayloadRecord['way'];
+  /** How much metadata survives a write and a read. It selects the fingerprint that verifies a restore. */
+  readonly fidelity: 'exact' | 'portable';
+  /** Returns the reason why this transport cannot be used, or null if it can. */
+  findObstacle(
+    location: PayloadLocation,
+    options: { readonly signal: AbortSignal; readonly excludes: boolean },
+  ): Promise<string | null>;
+  /** Throws if the read is incomplete. It stops its process or container if the consumer stops early. */
+  read(location: PayloadLocation, options: TransportReadOptions): AsyncIterable<Buffer>;
+  write(location: PayloadLocation, tar: AsyncIterable<Uint8Array>, options: TransportWriteOptions): Promise<void>;
+}
+
+export const describePayloadLocation = (location: PayloadLocation): string =>
+  location.kind === 'volume' ? `the volume ${location.name}` : `the folder ${location.path}`;
+
+/** Returns the path on the Docker engine's host. */
+export const getPayloadHostPath = (location: PayloadLocation): string =>
+  location.kind === 'volume' ? location.mountpoint : location.path;

@@ -1,0 +1,194 @@
+// `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
+
+import { formatSize } from '../../../core/size.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
+import type { ListedArchive } from '../../../surface.ts';
+import { type Command, type Flag, textFlag, UsageError } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { plural } from '../../views/diagnostic.ts';
+import { formatElapsed } from '../../views/status.ts';
+import { formatTable, oneLine } from '../../views/table.ts';
+
+export const backup: Command = {
+  path: ['backup'],
+  summary: 'back up a deployed stack or a group of stacks',
+  details: "The archive contains the stack's data and the files it was deployed from.",
+  usage: 'STACK | --group GROUP',
+  example: 'windlass backup shop',
+  arity: [0, 1],
+  flags: {
+    group: {
+      type: 'string',
+      value: 'GROUP',
+      help: 'back up each stack of the group, plus a group archive that lists them',
+    },
+  },
+  drains: true,
+  async run({ io, json, flags, args, openApp, forceStop }) {
+    const [stack] = args;
+    const group = textFlag(flags, 'group');
+    if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
+    const app = await openApp();
+    const log = (line: string): void => io.log(oneLine(line));
+    if (group !== undefined) {
+      const result = await app.backupGroup(group, forceStop, log);
+      if (json) io.json(result);
+      else io.print(result.archive);
+      return EXIT.done;
+    }
+    const result = await app.backup(stack ?? '', forceStop, log);
+    if (json) io.json(result);
+    else io.print(result.archive);
+    return EXIT.done;
+  },
+};
+
+export const STORE_FLAG: Flag = {
+  type: 'string',
+  value: 'NAME',
+  help: 'use this replica from windlass.yaml instead of the main store',
+};
+
+export const list: Command = {
+  path: ['backups', 'list'],
+  summary: 'list archives, newest first',
+  usage: '[STACK]',
+  example: 'windlass backups list shop',
+  arity: [0, 1],
+  flags: { store: STORE_FLAG },
+  async run({ io, json, flags, args, openApp }) {
+    const app = await openApp('state');
+    const [stack] = args;
+    const archives = await app.openArchives(textFlag(flags, 'store')).list(stack);
+    const replicas = flags['store'] === undefined ? app.replicas() : [];
+    const nowMs = app.deps.clock.nowMs();
+    if (json) io.json(archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata })));
+    else if (archives.length === 0) io.log('no archives found');
+    else
+      io.print(
+        formatTable(
+          [
+            'ID',
+            'STACK',
+            'KIND',
+            'AGE',
+            'SIZE',
+            'TOOK',
+            'READ',
+            'VERIFIED',
+            ...(replicas.length > 0 ? ['REPLICAS'] : []),
+          ],
+          archives.map(({ listed, wasOf, readAtMs, verifiedAtMs, damagedAtMs, durationMs, replicas: replicaNames }) => [
+            listed.id.slice(0, 12),
+            formatOwner(listed, wasOf),
+            listed.kind === 'archive' ? listed.purpose : listed.kind,
+            listed.kind === 'damaged' ? '-' : formatAge(nowMs - listed.madeAtMs),
+            listed.kind === 'archive' ? formatSize(listed.sizeBytes) : '-',
+            durationMs === null ? '-' : formatElapsed(durationMs),
+            damagedAtMs !== null
+              ? `DAMAGED ${formatAge(nowMs - damagedAtMs)} ago`
+              : readAtMs === null
+                ? 'never'
+                : formatAge(nowMs - readAtMs),
+            verifiedAtMs === null ? 'never' : formatAge(nowMs - verifiedAtMs),
+            ...(replicas.length > 0 ? [replicaNames.join(',') || 'none'] : []),
+          ]),
+          io.width,
+        ),
+      );
+    const unreadable = archives.flatMap(({ listed, wasOf }) =>
+      listed.kind === 'damaged' ? [{ ...listed, wasOf }] : [],
+    );
+    for (const { id, why, wasOf } of unreadable)
+      io.log(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
+    const unattributed = unreadable.filter(({ wasOf }) => wasOf === null).length;
+    if (stack !== undefined && unattributed > 0)
+      io.log(`${plural(unattributed, 'archive')} cannot be read and may belong to ${oneLine(stack)}`);
+    for (const { name, failing } of replicas)
+      if (failing)
+        io.log(
+          `replica ${name} has been failing for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code}: ${oneLine(failing.message)}`,
+        );
+    return archives.some(({ listed, damagedAtMs }) => listed.kind === 'damaged' || damagedAtMs !== null)
+      ? EXIT.failed
+      : EXIT.done;
+  },
+};
+
+const formatOwner = (listed: ListedArchive['listed'], lastKnownStack: string | null): string =>
+  listed.kind === 'archive'
+    ? listed.stack
+    : listed.kind === 'group'
+      ? `group ${listed.group}`
+      : (lastKnownStack ?? 'unreadable');
+
+export const show: Command = {
+  path: ['backups', 'show'],
+  summary: 'show the manifest of an archive',
+  details: 'Lists everything that the archive contains. Secret values are never shown.',
+  usage: 'ID',
+  example: 'windlass backups show 4be1c2d0c7f1',
+  arity: [1, 1],
+  flags: { store: STORE_FLAG },
+  async run({ io, json, flags, args, openApp }) {
+    const archives = (await openApp('state')).openArchives(textFlag(flags, 'store'));
+    const { read, signedBy } = await archives.show(await archives.find(args[0] ?? ''));
+    if (json) {
+      io.json({ id: read.id, signedBy, manifest: read.manifest });
+      return EXIT.done;
+    }
+    if (read.kind === 'group') {
+      const { group, madeAtMs, windlass, members, edges } = read.manifest;
+      io.print(
+        [
+          `archive    ${read.id}`,
+          `group      ${group}`,
+          `created    ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
+          `signed by  ${signedBy}`,
+          ...members.map((member) => `member     ${member.stack}: ${member.archive}`),
+          ...edges.map(({ consumer, plug, provider }) => `integrates ${consumer}: ${plug} of ${provider}`),
+        ].join('\n'),
+      );
+      return EXIT.done;
+    }
+    const { manifest, derived } = read;
+    io.print(
+      [
+        `archive    ${read.id}`,
+        `stack      ${manifest.stack}${manifest.app ? ` (app ${manifest.app.name} ${manifest.app.version})` : ''}`,
+        `created    ${new Date(manifest.madeAtMs).toISOString()} by Windlass ${manifest.windlass}, ${manifest.purpose}`,
+        `revision   ${manifest.revision?.commit ?? 'none'}`,
+        `signed by  ${signedBy}`,
+        `boot mode  ${manifest.boot.kind}: ${manifest.boot.why}`,
+        ...manifest.payloads.map(
+          (payload) =>
+            `payload    ${payload.kind} ${payload.name}: ${payload.entries.count} entries, ${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
+        ),
+        `files      ${manifest.files.length} from git${manifest.app ? `, ${manifest.app.source.length} from the app` : ''}`,
+        `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
+        ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
+        ...(derived.length > 0
+          ? [`derived    ${derived.join(', ')}: not recorded by the older version that created this archive`]
+          : []),
+      ].join('\n'),
+    );
+    return EXIT.done;
+  },
+};
+
+export const drill: Command = {
+  path: ['backups', 'drill'],
+  summary: 'test that the latest archive of a stack restores',
+  details: 'Restores the archive as an isolated temporary stack, runs its `test` hooks and then removes that stack.',
+  usage: 'STACK',
+  example: 'windlass backups drill shop',
+  arity: [1, 1],
+  drains: true,
+  async run({ io, json, args, openApp, forceStop }) {
+    const app = await openApp();
+    const result = await app.drill(args[0] ?? '', forceStop, (line) => io.log(oneLine(line)));
+    if (json) io.json(result);
+    else io.print(`${result.archive}: verified in ${formatElapsed(result.durationMs)}: ${result.message}`);
+    return EXIT.done;
+  },
+};

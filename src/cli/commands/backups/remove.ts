@@ -1,0 +1,64 @@
+// `windlass backups prune|remove`: delete archives by retention rule or by ID.
+import { type Command, textFlag } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { oneLine } from '../../views/table.ts';
+import { STORE_FLAG } from './backups.ts';
+
+export const prune: Command = {
+  path: ['backups', 'prune'],
+  summary: 'remove archives that the retention rules do not keep',
+  details: 'Applies the `keep` rules. Without --yes, it only shows what would be removed.',
+  usage: '[STACK]',
+  example: 'windlass backups prune shop --yes',
+  arity: [0, 1],
+  flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
+  async run({ io, json, flags, args, openApp }) {
+    const app = await openApp();
+    const isConfirmed = flags['yes'] === true;
+    const store = textFlag(flags, 'store');
+    const archives = app.openArchives(store);
+    const decisions = await archives.prune(await app.fleet(), args[0], isConfirmed);
+    if (json) io.json(decisions);
+    else
+      for (const decision of decisions)
+        io.print(
+          `${decision.id.slice(0, 12)}  ${decision.stack}  ${decision.isKept ? 'kept' : isConfirmed ? 'removed' : 'would remove'}: ${decision.why.join(', ')}`,
+        );
+    const unreadable = (await archives.list()).flatMap(({ listed }) => (listed.kind === 'damaged' ? [listed] : []));
+    for (const { id, why } of unreadable)
+      io.log(
+        `cannot prune: archive ${id.slice(0, 12)} is unreadable and may refer to any other archive: ${oneLine(why)}; preview its removal with \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\``,
+      );
+    return unreadable.length === 0 ? EXIT.done : EXIT.failed;
+  },
+};
+
+export const remove: Command = {
+  path: ['backups', 'remove'],
+  summary: 'remove archives by ID',
+  details: 'Also removes group archives and unreadable archives. Without --yes, it only shows what would be lost.',
+  usage: 'ID…',
+  example: 'windlass backups remove 4be1c2d0c7f1 --yes',
+  arity: [1, 100],
+  flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
+  async run({ io, json, flags, args, openApp }) {
+    const app = await openApp();
+    const archives = app.openArchives(textFlag(flags, 'store'));
+    const snapshot = await app.fleet();
+    const isConfirmed = flags['yes'] === true;
+    const removals = [];
+    try {
+      for (const idPrefix of args)
+        removals.push(await archives.removeArchive(snapshot, await archives.find(idPrefix), isConfirmed));
+    } finally {
+      // Report the completed removals even if a later one fails.
+      if (json) io.json(removals);
+      else
+        for (const { id, what, warnings } of removals) {
+          io.print(`${id.slice(0, 12)}  ${isConfirmed ? 'removed' : 'would remove'}: ${oneLine(what)}`);
+          for (const warning of warnings) io.print(`  ${warning}`);
+        }
+    }
+    return EXIT.done;
+  },
+};

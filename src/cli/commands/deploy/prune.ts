@@ -1,0 +1,65 @@
+// `windlass prune`: lists the stacks that were removed from git, and uninstalls them on confirmation.
+import { type Command, textFlag } from '../../command.ts';
+import { EXIT, toExitCode } from '../../exit-codes.ts';
+import { formatFault } from '../../views/fault.ts';
+import { formatLostHooks, formatRemoved, formatRetainedStack } from '../../views/plan.ts';
+
+export const command: Command = {
+  path: ['prune'],
+  summary: 'uninstall stacks that were removed from git',
+  details:
+    'Prints the stacks and a digest of that list. Pass the digest to --confirm to uninstall them. Volumes are never removed.',
+  usage: '[STACK…]',
+  example: 'windlass prune --confirm 0123456789abcdef',
+  arity: [0, 100],
+  drains: true,
+  flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
+  async run({ io, json, flags, args, openApp, stop, forceStop }) {
+    const app = await openApp('state');
+    const confirm = textFlag(flags, 'confirm');
+    if (confirm !== undefined) {
+      const { removed, failures } = await app.prune(confirm, stop, forceStop, args);
+      if (json)
+        io.json({
+          removed,
+          failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })),
+        });
+      else for (const run of removed) io.print(formatRemoved(run));
+      for (const [stack, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack }));
+      if (removed.length + failures.size === 0) io.log('nothing to prune');
+      const [first] = failures.values();
+      return first ? toExitCode(first) : EXIT.done;
+    }
+    const { prunePlan, byRequest, lostHooks, orphans, blocker } = await app.previewPrune(args);
+    if (json) {
+      io.json({
+        removable: prunePlan.removable.map((candidate) => candidate.stack),
+        kept: prunePlan.kept.map((candidate) => candidate.stack),
+        byRequest,
+        guard: blocker?.message ?? prunePlan.guard,
+        digest: prunePlan.digest,
+        lostHooks: Object.fromEntries(lostHooks),
+        orphans,
+      });
+      return EXIT.done;
+    }
+    for (const candidate of prunePlan.removable)
+      io.print(
+        [
+          `- ${candidate.stack}: containers and networks; volumes are kept`,
+          ...formatLostHooks(io, lostHooks.get(candidate.stack)),
+        ].join('\n'),
+      );
+    for (const candidate of prunePlan.kept) io.print(`  ${formatRetainedStack(candidate.stack, byRequest)}`);
+    for (const orphan of orphans)
+      io.print(
+        `  volume ${orphan.volume} of ${orphan.stack} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
+      );
+    if (blocker) io.log(formatFault(io.stderrPainter, blocker));
+    else if (prunePlan.guard) io.log(`prune is blocked: ${prunePlan.guard}`);
+    if (prunePlan.removable.length === 0) io.log('nothing to prune');
+    else if (!blocker)
+      io.log(`remove them with \`windlass prune ${[...args, '--confirm'].join(' ')} ${prunePlan.digest}\``);
+    return EXIT.done;
+  },
+};

@@ -1,0 +1,38 @@
+// `windlass resolve`: chooses between a service's version of a mounted file and git's.
+import { type Command, UsageError } from '../../command.ts';
+import { oneLine } from '../../views/table.ts';
+
+export const command: Command = {
+  path: ['resolve'],
+  summary: 'resolve file conflicts between a service and git',
+  usage: 'STACK [FILE...] --keep service|git',
+  example: 'windlass resolve proxy acme.json --keep service',
+  arity: [1, Number.POSITIVE_INFINITY],
+  flags: {
+    keep: {
+      type: 'string',
+      value: 'service|git',
+      help: "the version to use; the service's version is saved either way",
+    },
+  },
+  async run({ io, json, flags, args, openApp, stop }) {
+    const [stack = '', ...paths] = args;
+    const side = flags['keep'];
+    if (side !== 'service' && side !== 'git')
+      throw new UsageError('choose a version with --keep service or --keep git');
+    const app = await openApp('state');
+    const files = await app.resolveFiles(stack, { side, paths, signal: stop });
+    if (json) io.json({ stack, files });
+    else
+      for (const { path, copy } of files)
+        io.print(
+          oneLine(`${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`),
+        );
+    if (files.length === 0) io.log(`${stack} has no file conflicts`);
+    else
+      io.log(
+        app.controller() ? `the controller reconciles ${stack} next` : `run \`windlass apply ${stack}\` to deploy`,
+      );
+    return 0;
+  },
+};

@@ -1,0 +1,83 @@
+// `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
+import { formatStackDiff } from '../../../core/plan/format.ts';
+import { type Command, textFlag, UsageError } from '../../command.ts';
+import { EXIT, toExitCode } from '../../exit-codes.ts';
+import { createProgressObserver } from '../../progress.ts';
+import { formatFault } from '../../views/fault.ts';
+import { formatPhases, paintDiff } from '../../views/plan.ts';
+import { oneLine } from '../../views/table.ts';
+
+export const command: Command = {
+  path: ['rollback'],
+  summary: 'roll a stack back to its previous revision',
+  details:
+    'Returns to the last deployed revision, or to the one before it if the latest commit is deployed. The rollback lasts until the stack changes in git.',
+  usage: 'STACK',
+  example: 'windlass rollback shop --yes',
+  arity: [1, 1],
+  drains: true,
+  flags: {
+    to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
+    yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
+  },
+  async run({ io, json, flags, args, openApp, stop, forceStop }) {
+    const stack = args[0] ?? '';
+    const target = textFlag(flags, 'to');
+    if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
+      throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
+    const app = await openApp('state');
+    const { from, isUndeployed, snapshot, evaluation, hooks } = await app.previewRollback(stack, target);
+    const { commit, subject } = snapshot.revision;
+    const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
+    io.log(
+      `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
+    );
+    io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
+    if (evaluation.kind === 'refused') throw evaluation.fault;
+    if (evaluation.kind === 'judged')
+      io.log(
+        [
+          ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
+          ...formatPhases(io.stderrPainter, hooks),
+        ].join('\n'),
+      );
+    if (!flags['yes']) {
+      if (!io.interactive)
+        throw new UsageError(
+          'cannot ask for confirmation: not running in a terminal\n  help     review the preview above, then pass --yes',
+        );
+      if (!(await io.confirm(`Roll back ${stack}?`, stop))) {
+        const { DeclinedError } = await import('../../../engine/pipeline.ts');
+        throw new DeclinedError();
+      }
+    }
+    await app.rollback(stack, commit);
+    const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\``;
+    if (await app.notifyController(stack)) {
+      if (json) io.json({ stack, to: commit, by: 'controller' });
+      io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
+      return EXIT.done;
+    }
+    const view = await app.plan([stack]);
+    const progress = await createProgressObserver(io, 'text');
+    const { outcome, failures } = await app.apply(view, {
+      signal: forceStop,
+      stop,
+      progress,
+      trigger: 'rollback',
+      prune: false,
+      note: (line) => io.log(oneLine(line)),
+    });
+    for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
+    if (json) io.json({ stack, to: commit, by: 'this process', runs: outcome?.runs ?? [] });
+    const [first] = failures.values();
+    if (first) return toExitCode(first);
+    const hold = view.held.get(stack);
+    io.log(
+      hold
+        ? `${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``
+        : `${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`,
+    );
+    return EXIT.done;
+  },
+};

@@ -1,0 +1,115 @@
+// `windlass init`: declares a repository's Compose projects as a fleet, or writes an example. It overwrites nothing.
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { escapeInvisible } from '../../../core/escape-text.ts';
+import type { Checkout } from '../../../core/init/checkout.ts';
+import type { InitPlan } from '../../../core/init/plan-init.ts';
+import { STARTER_FILES } from '../../../core/init/starter.ts';
+import { type Command, type CommandContext, UsageError } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { formatDiagnostic } from '../../views/diagnostic.ts';
+import { formatInitReport, formatNextCommands } from '../../views/init.ts';
+
+export const command: Command = {
+  path: ['init'],
+  summary: 'find the Compose projects here and write fleet.yaml',
+  usage: '[FOLDER]',
+  example: 'windlass init .',
+  flags: { 'dry-run': { type: 'boolean', help: 'write nothing; with -o json, print the whole report' } },
+  arity: [0, 1],
+  async run(context) {
+    const folder = context.args[0] ?? '.';
+    if (!isInWorkTree(resolve(folder)))
+      throw new UsageError(`${folder} is not a git work tree\n  help     create one first: git init -b main ${folder}`);
+    if (existsSync(folder) && !existsSync(`${folder}/`)) throw new UsageError(`${folder} is not a folder`);
+    const isEmpty = !existsSync(folder) || readdirSync(folder).every((name) => name === '.git');
+    const hasStarter = Object.keys(STARTER_FILES).every((file) => existsSync(join(folder, file)));
+    if (isEmpty || hasStarter) return writeStarter(context, folder);
+    if (!context.checkout) throw new Error('init needs a way to open a checkout');
+    const checkout = await context.checkout(folder);
+    const plan = (await import('../../../core/init/plan-init.ts')).planInit(checkout);
+    return plan ? writeFleet(context, folder, checkout, plan) : writeStarter(context, folder);
+  },
+};
+
+function writeStarter({ io, json, flags }: CommandContext, folder: string): number {
+  const existing = [...Object.keys(STARTER_FILES), 'fleet.yml'].filter((file) => existsSync(join(folder, file)));
+  if (existing.length > 0)
+    throw new UsageError(`cannot overwrite the existing ${existing.join(', ')}; nothing was written`);
+  const isDryRun = flags['dry-run'] === true;
+  if (!isDryRun) createFiles(folder, Object.entries(STARTER_FILES));
+  const files = Object.keys(STARTER_FILES).map((file) => join(folder, file));
+  if (json) io.json(isDryRun ? { files } : files);
+  else io.print(files.join('\n'));
+  io.log(isDryRun ? 'Nothing was written.' : `commit them, then: windlass plan --source ${folder}`);
+  return EXIT.done;
+}
+
+function writeFleet({ io, json, flags }: CommandContext, folder: string, checkout: Checkout, plan: InitPlan): number {
+  const { report } = plan;
+  if (checkout.prefix !== '')
+    throw new UsageError(
+      `fleet.yaml belongs in the root of the repository\n  help     windlass init ${join(folder, checkout.prefix.replace(/[^/]+/g, '..'))}`,
+    );
+  for (const error of report.errors) io.log(formatDiagnostic(io.stderrPainter, error));
+  if (report.errors.length > 0)
+    throw new UsageError(
+      'cannot import the doco-cd configuration; nothing was written\n  help     correct it and run init again',
+    );
+
+  const isDryRun = flags['dry-run'] === true;
+  const pending = [...plan.files].filter(([path, text]) => checkout.read(path) !== text);
+  const files = pending.map(([path]) => join(folder, path));
+  if (isDryRun && json) {
+    io.json({ files, ...report });
+    return EXIT.done;
+  }
+  if (json) io.log(`${formatInitReport(report)}\n`);
+  else io.print(`${formatInitReport(report)}\n`);
+  if (isDryRun) {
+    io.log('Nothing was written.');
+    return EXIT.done;
+  }
+  const fleetFile = ['fleet.yaml', 'fleet.yml'].find((path) => checkout.exists(path));
+  if (fleetFile && pending.length > 0)
+    throw new UsageError(
+      `${fleetFile} already exists; nothing was written\n  help     to declare the stacks listed above, move it away, run init again and copy your settings back`,
+    );
+  createFiles(folder, pending);
+  if (json) io.json(files);
+  else
+    io.print(
+      files.length > 0
+        ? `Wrote ${files.map((file) => escapeInvisible(file)).join(', ')}\n`
+        : 'fleet.yaml is up to date.\n',
+    );
+  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted]));
+  return EXIT.done;
+}
+
+/** Creates all files or none, and never writes through a linked folder, whose content git would not commit. */
+function createFiles(folder: string, files: readonly (readonly [string, string])[]): void {
+  const created: string[] = [];
+  for (const [file, text] of files) {
+    const path = join(folder, file);
+    try {
+      for (let parent = dirname(file); parent !== '.'; parent = dirname(parent))
+        if (lstatSync(join(folder, parent), { throwIfNoEntry: false })?.isSymbolicLink())
+          throw new Error(`${parent} is a symbolic link`);
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, text, { flag: 'wx' });
+      created.push(path);
+    } catch (error) {
+      for (const createdPath of created) rmSync(createdPath);
+      throw new UsageError(`cannot create ${path}: ${(error as Error).message}; nothing was written`);
+    }
+  }
+}
+
+/** Looks for `.git` in `folder` and its ancestors. In a linked work tree, `.git` is a file. */
+function isInWorkTree(folder: string): boolean {
+  for (let directory = folder; ; directory = dirname(directory)) {
+    if (existsSync(join(directory, '.git'))) return true;
+    if (directory === dirname(directory)) return false;
+  }
+}

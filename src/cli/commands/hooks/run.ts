@@ -1,0 +1,52 @@
+// `windlass hooks run` and `windlass stack test`: manually run a hook phase of a deployed stack.
+import type { HookPhase } from '../../../core/hook/phase.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
+import type { Command, CommandContext } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { oneLine } from '../../views/table.ts';
+import { parseHookPhase } from './parse-phase.ts';
+
+async function runPhase(
+  { io, json, openApp, forceStop }: CommandContext,
+  stack: string,
+  phase: HookPhase,
+): Promise<number> {
+  const app = await openApp();
+  const record = await app.runHooks(stack, phase, forceStop, (line) => io.log(oneLine(line)));
+  if (json) io.json(record);
+  else if (record === null) io.log(`${stack} has no ${phase} hooks`);
+  else {
+    for (const action of record.actions)
+      io.print(
+        `${action.name}: ${action.result} in ${formatAge(action.durationMs)}${action.message ? `: ${oneLine(action.message)}` : ''}`,
+      );
+    for (const change of record.changed ?? []) io.log(`${phase} of ${stack}: ${oneLine(change)}`);
+    io.log(`${phase} of ${stack}: ${record.outcome}${record.message === '' ? '' : ` (${oneLine(record.message)})`}`);
+  }
+  return EXIT.done;
+}
+
+export const run: Command = {
+  path: ['hooks', 'run'],
+  summary: 'run a hook phase of a deployed stack now',
+  details: 'Uses the hooks of the deployed revision. The run is recorded in `windlass history`.',
+  usage: 'STACK PHASE',
+  example: 'windlass hooks run sso post_update',
+  arity: [2, 2],
+  drains: true,
+  async run(context) {
+    const [stack = '', phaseName = ''] = context.args;
+    return runPhase(context, stack, parseHookPhase(phaseName));
+  },
+};
+
+export const test: Command = {
+  path: ['stack', 'test'],
+  summary: 'run the `test` hooks of a stack',
+  details: 'Exits with 1 if a hook fails.',
+  usage: 'STACK',
+  example: 'windlass stack test shop',
+  arity: [1, 1],
+  drains: true,
+  run: (context) => runPhase(context, context.args[0] ?? '', 'test'),
+};

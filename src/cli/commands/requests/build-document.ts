@@ -1,0 +1,139 @@
+// Builds request documents from arguments and flags. `readRequest` validates them afterwards.
+import { type Flags, listFlag, textFlag, UsageError } from '../../command.ts';
+
+type RequestDocument = Readonly<Record<string, unknown>>;
+
+const buildHeader = (kind: string): RequestDocument => ({ apiVersion: 'windlass/v1', kind });
+
+const omitUndefined = (content: RequestDocument): RequestDocument =>
+  Object.fromEntries(Object.entries(content).filter(([, value]) => value !== undefined));
+
+function requireFlag(flags: Flags, name: string, example: string): string {
+  const text = textFlag(flags, name);
+  if (text === undefined) throw new UsageError(`--${name} is missing\n  example  --${name} ${example}`);
+  return text;
+}
+
+const splitCommas = (text: string): readonly string[] =>
+  text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+
+function readPairs(flags: Flags, name: string): readonly (readonly [string, string])[] {
+  return listFlag(flags, name).map((text) => {
+    const [, key = '', value = ''] = /^([^=]+)=([\s\S]*)$/.exec(text) ?? [];
+    if (key === '') throw new UsageError(`--${name} takes NAME=VALUE, not ${text}`);
+    return [key, value];
+  });
+}
+
+function readMap<T>(flags: Flags, name: string, read: (text: string) => T): Readonly<Record<string, T>> | undefined {
+  const pairs = readPairs(flags, name);
+  if (pairs.length === 0) return undefined;
+  const map = new Map<string, T>();
+  for (const [key, value] of pairs) {
+    if (map.has(key)) throw new UsageError(`--${name} ${key} is given twice`);
+    map.set(key, read(value));
+  }
+  return Object.fromEntries(map);
+}
+
+/** Parses the value as JSON if possible. `null`, and numbers such as `1.10` that would change, stay strings. */
+function parseVarValue(text: string): unknown {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value === 'number' && String(value) !== text) return text;
+    return value === null ? text : value;
+  } catch {
+    return text;
+  }
+}
+
+function readPorts(flags: Flags): Readonly<Record<string, readonly string[]>> | undefined {
+  const ports = new Map<string, string[]>();
+  for (const [service, port] of readPairs(flags, 'port')) ports.set(service, [...(ports.get(service) ?? []), port]);
+  return ports.size === 0 ? undefined : Object.fromEntries(ports);
+}
+
+/** Splits STACK.SERVICE at the first dot, because only service names may contain dots. */
+function readPortsByStack(
+  flags: Flags,
+): Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> | undefined {
+  const stacks: Record<string, Record<string, readonly string[]>> = {};
+  for (const [name, ports] of Object.entries(readPorts(flags) ?? {})) {
+    const [, stack, service] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
+    if (stack === undefined || service === undefined)
+      throw new UsageError(`--port takes STACK.SERVICE=PORT here, not ${name}=${ports[0]}`);
+    stacks[stack] = { ...stacks[stack], [service]: ports };
+  }
+  return Object.keys(stacks).length === 0 ? undefined : stacks;
+}
+
+const readSkippedPlugs = (flags: Flags): readonly string[] | undefined => {
+  const plugs = listFlag(flags, 'skip-integration');
+  return plugs.length === 0 ? undefined : plugs;
+};
+
+const readOverrides = (flags: Flags): RequestDocument => ({
+  vars: readMap(flags, 'var', parseVarValue),
+  ports: readPorts(flags),
+  integrate: readMap(flags, 'integrate', (text) => text),
+  skipIntegration: readSkippedPlugs(flags),
+});
+
+const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])[] => [
+  ['safety', textFlag(flags, 'safety')],
+  ['then', textFlag(flags, 'then')],
+];
+
+export function buildPurgeDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  const volumes = requireFlag(flags, 'volumes', 'pgdata,uploads');
+  return omitUndefined({ ...buildHeader('Purge'), stack, volumes: volumes === 'all' ? 'all' : splitCommas(volumes) });
+}
+
+export function buildRestoreDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Restore'),
+    stack,
+    target: textFlag(flags, 'target'),
+    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    ...readOverrides(flags),
+    ...Object.fromEntries(readRestoreOptions(flags)),
+  });
+}
+
+export function buildRecoverDocument(_: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Recover'),
+    stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
+    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    rename: readMap(flags, 'rename', (text) => text),
+    ports: readPortsByStack(flags),
+    skipIntegration: readSkippedPlugs(flags),
+    ...Object.fromEntries(readRestoreOptions(flags)),
+  });
+}
+
+export function buildCloneDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Clone'),
+    stack,
+    target: requireFlag(flags, 'target', 'shop-test'),
+    archive: textFlag(flags, 'archive'),
+    node: textFlag(flags, 'node'),
+    secrets: textFlag(flags, 'secrets'),
+    ...readOverrides(flags),
+  });
+}
+
+export function buildMoveDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  return omitUndefined({
+    ...buildHeader('Move'),
+    stack,
+    target: textFlag(flags, 'target'),
+    node: textFlag(flags, 'node'),
+    archive: textFlag(flags, 'archive'),
+    ...readOverrides(flags),
+  });
+}

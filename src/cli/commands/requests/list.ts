@@ -1,0 +1,44 @@
+// `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
+import { type Command, UsageError } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { describeDeniedTip } from '../../views/denied-tip.ts';
+import { formatRequest, formatRequestTable } from '../../views/request.ts';
+
+export const command: Command = {
+  path: ['requests'],
+  summary: 'list requests or show the state of one',
+  details: 'With an ID, shows who has signed and why the request is pending.',
+  usage: '[ID]',
+  example: 'windlass requests purge-shop-2026-12-01-1f2e',
+  arity: [0, 1],
+  flags: {
+    receipt: {
+      type: 'boolean',
+      help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
+    },
+  },
+  async run({ io, json, flags, args, openApp }) {
+    const [id] = args;
+    if (flags['receipt'] === true) {
+      if (id === undefined) throw new UsageError('--receipt requires a request ID');
+      io.json((await openApp('state')).receipt(id));
+      return EXIT.done;
+    }
+    const app = await openApp();
+    const requests = await app.requests(id);
+    if (id !== undefined && requests.length === 0) {
+      io.log(`request ${id} not found`);
+      return EXIT.usage;
+    }
+    const denied = requests.length === 0 ? null : await app.checkTip();
+    if (denied !== null) {
+      const { why, help } = describeDeniedTip(denied, app.deps.trust?.deploy ?? 'none');
+      io.log(`${io.stderrPainter.paint('red', why)}\n  help     ${help}`);
+    }
+    if (json) io.json(id === undefined ? requests : requests[0]);
+    else if (requests.length === 0) io.log('no requests found');
+    else if (id === undefined) io.print(formatRequestTable(requests, io.width));
+    else for (const view of requests) io.print(formatRequest(io, view));
+    return EXIT.done;
+  },
+};

@@ -1,0 +1,161 @@
+// `windlass request purge|restore|recover|clone|move`: the commands that create requests, and their flags.
+import type { Command, Flag } from '../../command.ts';
+import {
+  buildCloneDocument,
+  buildMoveDocument,
+  buildPurgeDocument,
+  buildRecoverDocument,
+  buildRestoreDocument,
+} from './build-document.ts';
+import { createRequest } from './create-request.ts';
+
+const commonFlags: Readonly<Record<string, Flag>> = {
+  reason: { type: 'string', value: 'TEXT', help: 'why the operation is needed; shown to every approver' },
+  expires: {
+    type: 'string',
+    value: 'WHEN',
+    help: "a duration or UTC time; default: 7d, or the policy's limit if shorter",
+  },
+  'not-before': { type: 'string', value: 'WHEN', help: 'the earliest time at which the request may run' },
+  id: {
+    type: 'string',
+    value: 'ID',
+    help: 'the request ID and file name; default: derived from operation, stack and date',
+  },
+  branch: { type: 'string', value: 'NAME', help: 'commit on this new branch instead of the current one' },
+  yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
+};
+
+const archive: Flag = {
+  type: 'string',
+  value: 'HEX64',
+  help: 'the full archive ID, from `windlass backups list -o json`',
+};
+const target: Flag = { type: 'string', value: 'NAME', help: 'restore into this stack instead' };
+const node: Flag = { type: 'string', value: 'NAME', help: 'the destination node' };
+const skipIntegration: Flag = {
+  type: 'string',
+  multiple: true,
+  value: 'PLUG',
+  help: 'leave this plug unconnected; may be repeated',
+};
+const restoreFlags: Readonly<Record<string, Flag>> = {
+  safety: { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' },
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
+  then: {
+    type: 'string',
+    value: 'hold|follow-git',
+    help: 'afterwards, hold the restored state or follow git again; default hold',
+  },
+};
+const overrideFlags: Readonly<Record<string, Flag>> = {
+  var: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    help: 'override a variable stored in the archive; may be repeated',
+  },
+  port: {
+    type: 'string',
+    multiple: true,
+    value: 'SERVICE=PORT',
+    help: 'override a published port: web=8443:443, or web=8443 to change only the host port; may be repeated',
+  },
+  integrate: {
+    type: 'string',
+    multiple: true,
+    value: 'PLUG=STACK',
+    help: 'connect a plug to this provider; may be repeated',
+  },
+  'skip-integration': skipIntegration,
+};
+
+export const purge: Command = {
+  path: ['request', 'purge'],
+  summary: "request the deletion of a stack's volumes",
+  details:
+    'Creates a signed commit in your clone. Once approved, the controller permanently deletes the volumes and their data.',
+  usage: 'STACK --volumes all|NAME,… --reason TEXT',
+  example: 'windlass request purge shop --volumes pgdata,uploads --reason "the shop is closed"',
+  arity: [1, 1],
+  flags: {
+    volumes: { type: 'string', value: 'all|NAME,…', help: 'volume keys in the Compose file, or Docker volume names' },
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, buildPurgeDocument),
+};
+
+export const restore: Command = {
+  path: ['request', 'restore'],
+  summary: 'request the restore of a stack from an archive',
+  details: 'Creates a signed commit in your clone. The controller restores the stack once the request is approved.',
+  usage: 'STACK --archive HEX64 --reason TEXT',
+  example: `windlass request restore shop --archive ${'4be1c2d0'.repeat(8)} --reason "undo the broken import"`,
+  arity: [1, 1],
+  flags: { archive, target, ...overrideFlags, ...restoreFlags, ...commonFlags },
+  run: (context) => createRequest(context, buildRestoreDocument),
+};
+
+export const recover: Command = {
+  path: ['request', 'recover'],
+  summary: 'request the recovery of stacks from an archive',
+  details: 'Creates a signed commit in your clone. Accepts a group archive or the archive of a single stack.',
+  usage: '--archive HEX64 --stacks NAME,… --reason TEXT',
+  example: `windlass request recover --archive ${'4be1c2d0'.repeat(8)} --stacks pg,sso --reason "the host burned down"`,
+  arity: [0, 0],
+  flags: {
+    archive,
+    stacks: { type: 'string', value: 'NAME,…', help: 'the stacks to recover' },
+    rename: {
+      type: 'string',
+      multiple: true,
+      value: 'OLD=NEW',
+      help: 'recover a stack under another name; may be repeated',
+    },
+    port: {
+      type: 'string',
+      multiple: true,
+      value: 'STACK.SERVICE=PORT',
+      help: 'override a published port, using the archived stack name: pg.db=5433:5432, or pg.db=5433 to change only the host port; may be repeated',
+    },
+    'skip-integration': skipIntegration,
+    ...restoreFlags,
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, buildRecoverDocument),
+};
+
+export const clone: Command = {
+  path: ['request', 'clone'],
+  summary: 'request a copy of a stack under another name',
+  details: 'Creates a signed commit in your clone. The controller copies the stack once the request is approved.',
+  usage: 'STACK --target NAME --reason TEXT',
+  example: 'windlass request clone shop --target shop-test --secrets mint --reason "try the upgrade"',
+  arity: [1, 1],
+  flags: {
+    target: { ...target, help: 'the name of the copy' },
+    archive: { ...archive, help: 'copy from this archive instead of the live data' },
+    node,
+    secrets: { type: 'string', value: 'copy|mint', help: 'copy the secrets or generate new ones; default mint' },
+    ...overrideFlags,
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, buildCloneDocument),
+};
+
+export const move: Command = {
+  path: ['request', 'move'],
+  summary: 'request moving a stack to another name or node',
+  details: 'Creates a signed commit in your clone. The controller moves the stack once the request is approved.',
+  usage: 'STACK --node NAME|--target NAME --reason TEXT',
+  example: 'windlass request move shop --node edge-1 --reason "the old host is full"',
+  arity: [1, 1],
+  flags: {
+    target: { ...target, help: "the stack's new name" },
+    node,
+    archive: { ...archive, help: 'use this archive instead of the live data' },
+    ...overrideFlags,
+    ...commonFlags,
+  },
+  run: (context) => createRequest(context, buildMoveDocument),
+};

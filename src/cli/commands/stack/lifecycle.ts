@@ -1,0 +1,64 @@
+// `windlass stack start|stop|restart|scale`: manual operations that the controller does not treat as drift.
+import { type Command, UsageError } from '../../command.ts';
+import { plural } from '../../views/diagnostic.ts';
+
+const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
+  path: ['stack', action],
+  summary,
+  usage: 'STACK',
+  example: `windlass stack ${action} shop`,
+  arity: [1, 1],
+  drains: true,
+  async run({ io, json, args, openApp, forceStop }) {
+    const stack = args[0] ?? '';
+    const { containers, unhooked: skippedHooksReason } = await (await openApp('state')).runLifecycleAction(
+      stack,
+      action,
+      forceStop,
+    );
+    if (json)
+      io.json({
+        stack,
+        act: action,
+        containers,
+        ...(skippedHooksReason === null ? {} : { unhooked: skippedHooksReason }),
+      });
+    else for (const name of containers) io.print(name);
+    if (skippedHooksReason !== null)
+      io.log(
+        `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
+      );
+    io.log(containers.length === 0 ? 'nothing to do' : plural(containers.length, 'container'));
+    return 0;
+  },
+});
+
+export const stop = defineLifecycleCommand('stop', 'stop a stack until `windlass stack start`');
+export const start = defineLifecycleCommand('start', 'start a stopped stack');
+export const restart = defineLifecycleCommand('restart', "restart a stack's running containers one at a time");
+
+const MAX_REPLICAS = 1_000;
+
+export const scale: Command = {
+  path: ['stack', 'scale'],
+  summary: 'scale the services of a suspended stack',
+  details: '`windlass resume` restores the declared replica counts.',
+  usage: 'STACK SERVICE=N…',
+  example: 'windlass stack scale shop web=3',
+  arity: [2, 100],
+  drains: true,
+  async run({ io, json, args, openApp, forceStop }) {
+    const [stack = '', ...pairs] = args;
+    const replicas = new Map<string, number>();
+    for (const pair of pairs) {
+      const [, service, count] = /^([^=]+)=(\d{1,4})$/.exec(pair) ?? [];
+      if (service === undefined || count === undefined || Number(count) > MAX_REPLICAS)
+        throw new UsageError(`expected SERVICE=N with N at most ${MAX_REPLICAS}, such as web=3, not ${pair}`);
+      replicas.set(service, Number(count));
+    }
+    const scaled = await (await openApp('state')).scale(stack, replicas, forceStop);
+    if (json) io.json({ stack, scaled });
+    else for (const change of scaled) io.print(`${change.service}: ${change.before} → ${change.after}`);
+    return 0;
+  },
+};

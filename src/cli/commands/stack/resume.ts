@@ -1,0 +1,25 @@
+// `windlass resume`: clears a stack's suspension, stop, hold or rollback.
+import type { Command } from '../../command.ts';
+
+export const command: Command = {
+  path: ['resume'],
+  summary: 'let a stack follow git again',
+  details: 'Clears a suspension, stop, hold or rollback.',
+  usage: 'STACK',
+  example: 'windlass resume shop',
+  arity: [1, 1],
+  async run({ io, json, args, openApp }) {
+    const app = await openApp('state');
+    const stack = args[0] ?? '';
+    await app.getStackStatus(stack);
+    const lifted = app.liftHolds(stack);
+    await app.notifyController(stack);
+    if (json) io.json({ stack, lifted });
+    io.log(
+      lifted.length > 0
+        ? `${stack} is no longer ${lifted.map((hold) => hold.kind).join(', ')}`
+        : `${stack} follows git`,
+    );
+    return 0;
+  },
+};

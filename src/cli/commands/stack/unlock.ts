@@ -1,0 +1,40 @@
+// `windlass unlock`: lists leases, or breaks one whose process has exited.
+import { type Command, UsageError } from '../../command.ts';
+import { formatTable } from '../../views/table.ts';
+
+export const command: Command = {
+  path: ['unlock'],
+  summary: "list locks, or release a stack's stale lock",
+  usage: '[STACK]',
+  example: 'windlass unlock shop',
+  arity: [0, 1],
+  flags: { force: { type: 'boolean', help: 'release the lock even if its process may still be running' } },
+  async run({ io, json, flags, args, openApp }) {
+    const [stack] = args;
+    if (stack === undefined && flags['force']) throw new UsageError('--force requires a stack name');
+    const app = await openApp('state');
+    if (stack !== undefined) {
+      const unlocked = app.unlock(stack, flags['force'] === true);
+      if (json) io.json({ stack, unlocked });
+      io.log(unlocked ? `${stack} is unlocked` : `${stack} was not locked`);
+      return 0;
+    }
+    const { store, clock, settings } = app.deps;
+    const leases = store.leases().map((lease) => ({
+      ...lease,
+      state:
+        lease.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(lease.owner) ? 'owner has ended' : 'held',
+    }));
+    if (json) io.json(leases);
+    else if (leases.length === 0) io.log('nothing is locked');
+    else
+      io.print(
+        formatTable(
+          ['LEASE', 'OWNER', 'STATE'],
+          leases.map((lease) => [lease.name, lease.owner, lease.state]),
+          io.width,
+        ),
+      );
+    return 0;
+  },
+};

@@ -1,0 +1,56 @@
+// `windlass history`: lists the runs of one or all stacks, newest first.
+import type { RunRecord } from '../../../core/status/event.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
+import { type Command, countFlag } from '../../command.ts';
+import { plural } from '../../views/diagnostic.ts';
+import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
+import { formatTable, oneLine } from '../../views/table.ts';
+
+export const command: Command = {
+  path: ['history'],
+  summary: 'list past deploys and other runs, newest first',
+  usage: '[STACK]',
+  example: 'windlass history shop --limit 5',
+  arity: [0, 1],
+  flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
+  async run({ io, json, flags, args, openApp }) {
+    const limit = countFlag(flags, 'limit', 20);
+    const app = await openApp('state');
+    const runs = app.history(args[0], limit);
+    // An unknown stack name must be an error, not an empty history.
+    if (runs.length === 0 && args[0] !== undefined) await app.getStackStatus(args[0]);
+    if (json) io.json(runs);
+    else if (runs.length === 0) io.log('no runs yet');
+    else
+      io.print(
+        formatTable(
+          ['WHEN', 'STACK', 'OPERATION', 'REVISION', 'OUTCOME', 'TOOK', 'TRIGGER', 'CHANGES'],
+          runs.map((run) => [
+            new Date(run.startedAtMs).toISOString().slice(0, 19),
+            run.stack,
+            run.operation,
+            run.revision.slice(0, 7),
+            run.outcome,
+            run.endedAtMs > 0 ? formatAge(run.endedAtMs - run.startedAtMs) : '-',
+            run.trigger,
+            [run.message || plural(run.changes.length, 'change'), ...(run.hooks ?? []).map(formatHook)].join('; '),
+          ]),
+          io.width,
+        ) +
+          // Details are shown only for a single stack, to keep the full list readable.
+          (args[0] === undefined ? '' : `${formatRequestPlans(runs)}${formatFailedHooks(io, args[0], runs)}`),
+      );
+    return 0;
+  },
+};
+
+/** Formats the plans of runs that a request triggered, because they record what happened to the data. */
+function formatRequestPlans(runs: readonly RunRecord[]): string {
+  const lines: string[] = [];
+  for (const { startedAtMs, operation, trigger, changes } of runs)
+    if (trigger.startsWith('request ') && changes.length > 0) {
+      lines.push('', `${new Date(startedAtMs).toISOString().slice(0, 19)} ${operation} by ${trigger}`);
+      lines.push(...changes.map((line) => `  ${oneLine(line)}`));
+    }
+  return lines.length === 0 ? '' : `\n${lines.join('\n')}`;
+}

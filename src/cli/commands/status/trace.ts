@@ -1,0 +1,33 @@
+// `windlass trace`: traces a container back to the commit that deployed it.
+import type { Command } from '../../command.ts';
+import { formatTable } from '../../views/table.ts';
+
+export const command: Command = {
+  path: ['trace'],
+  summary: 'trace a container to its stack, commit and signer',
+  usage: 'STACK|CONTAINER',
+  example: 'windlass trace shop-web-1',
+  arity: [1, 1],
+  async run({ io, json, args, openApp }) {
+    const traced = await (await openApp('state')).trace(args[0] ?? '');
+    if (json) io.json(traced);
+    else
+      io.print(
+        formatTable(
+          ['CONTAINER', 'SERVICE', 'STACK', 'IMAGE', 'COMMIT', 'SIGNER', 'AUTHOR', 'SUBJECT'],
+          traced.map((entry) => [
+            entry.container,
+            entry.service,
+            entry.stack || '(unmanaged)',
+            entry.image,
+            entry.revision.slice(0, 12) || '-',
+            entry.signer ?? '-',
+            entry.author || '-',
+            entry.subject,
+          ]),
+          io.width,
+        ),
+      );
+    return 0;
+  },
+};

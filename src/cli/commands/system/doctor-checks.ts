@@ -1,0 +1,227 @@
+// The individual checks of `windlass doctor`.
+import { access, constants, statfs } from 'node:fs/promises';
+import { toSafeLine } from '../../../core/escape-text.ts';
+import { Fault } from '../../../core/fault.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
+import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
+import type { App, ListedArchive } from '../../../surface.ts';
+import { describeDeniedTip } from '../../views/denied-tip.ts';
+import { plural } from '../../views/diagnostic.ts';
+
+const MIN_FREE_BYTES = 1024 ** 3;
+const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
+/** A commit dated further ahead than this means that the local clock or the committer's clock is wrong. */
+const MAX_CLOCK_SKEW_MS = 5 * 60_000;
+/** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
+const EARLIEST_VALID_TIME_MS = Date.UTC(2025, 0, 1);
+
+/** A component is reachable, but fails its check. */
+export class CheckFailure extends Error {
+  /** Replaces the check's default help, unless null. */
+  readonly help: string | null;
+  constructor(message: string, help: string | null = null) {
+    super(message);
+    this.help = help;
+  }
+}
+
+type ArchiveDeps = NonNullable<App['deps']['archives']>;
+type ArchiveStore = ArchiveDeps['store'];
+
+interface StoreTarget {
+  readonly name: string;
+  readonly store: ArchiveStore;
+  readonly replica: string | undefined;
+}
+
+/** Lists the main store, without its fallback to replicas, and then each replica. */
+export function listStores({ deps: { archives } }: App): readonly StoreTarget[] {
+  if (!archives) return [];
+  const replicas = (archives.replicas ?? []).map(({ name, store }) => ({
+    name: `replica ${name}`,
+    store,
+    replica: name,
+  }));
+  return [{ name: 'archives', store: archives.own ?? archives.store, replica: undefined }, ...replicas];
+}
+
+const MAX_IDS_SHOWN = 5;
+
+/** An ID that no archive has. */
+const NONEXISTENT_ARCHIVE_ID = '0'.repeat(64);
+
+/** Each check returns a description of what it found, or throws if it fails. */
+export const doctorChecks = {
+  /**
+   * Requests a nonexistent archive to test the connection, credentials and read access. Then reads all manifests and
+   * reports damage that earlier verifications found. It reads no blobs.
+   */
+  async store({ store, replica }: StoreTarget, list: () => Promise<readonly ListedArchive[]>): Promise<string> {
+    await store.manifest(NONEXISTENT_ARCHIVE_ID).catch((error: unknown) => {
+      if (!(error instanceof Fault && error.code === 'ARCHIVE_MISSING')) throw error;
+    });
+    const free = await store.freeBytes();
+    if (free !== null && free < MIN_FREE_BYTES)
+      throw new Fault('ARCHIVE_NO_SPACE', `reachable, but only ${Math.round(free / 2 ** 20)} MiB are free`);
+    const listed = await list();
+    const describeProblem = (ids: readonly string[], problem: string): readonly string[] => {
+      const more = ids.length > MAX_IDS_SHOWN ? ` and ${ids.length - MAX_IDS_SHOWN} more` : '';
+      const shown = ids.slice(0, MAX_IDS_SHOWN).map((id) => id.slice(0, 12));
+      return ids.length === 0 ? [] : [`${plural(ids.length, 'archive')} ${problem}: ${shown.join(', ')}${more}`];
+    };
+    const unreadable = listed.flatMap(({ listed: { kind, id } }) => (kind === 'damaged' ? [id] : []));
+    const damaged = listed.flatMap(({ listed: { kind, id }, damagedAtMs }) =>
+      kind !== 'damaged' && damagedAtMs !== null ? [id] : [],
+    );
+    const problems = [
+      ...describeProblem(unreadable, 'cannot be read'),
+      ...describeProblem(damaged, 'found to be damaged'),
+    ];
+    const storeFlag = replica === undefined ? '' : ` --store ${replica}`;
+    if (problems.length > 0)
+      throw new CheckFailure(
+        `reachable, but ${problems.join('; ')}`,
+        unreadable.length > 0
+          ? `run \`windlass backups list${storeFlag}\` for the cause; pruning is blocked until these archives are repaired or deleted with \`windlass backups remove${storeFlag}\``
+          : `repair the disk and run \`windlass backups verify${storeFlag}\` on each archive, or delete them with \`windlass backups remove${storeFlag}\``,
+      );
+    return free === null ? 'reachable' : `reachable, ${Math.round(free / 2 ** 30)} GiB free`;
+  },
+
+  async repository(repository: NonNullable<ArchiveDeps['repository']>, signal: AbortSignal): Promise<string> {
+    const id = await repository.readId(signal);
+    return id === null
+      ? 'no repository yet; the first backup creates it'
+      : `repository ${id.slice(0, 12)} is accessible`;
+  },
+
+  async state({ deps }: App): Promise<string> {
+    const { stateDir } = deps.settings;
+    await access(stateDir, constants.R_OK | constants.W_OK);
+    const stats = await statfs(stateDir);
+    const free = stats.bavail * stats.bsize;
+    if (free < MIN_FREE_BYTES) throw new CheckFailure(`only ${Math.round(free / 2 ** 20)} MiB are free in ${stateDir}`);
+    return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
+  },
+
+  async engine({ deps }: App): Promise<string> {
+    const info = await deps.engine.info();
+    return `${info.version} (API ${info.apiVersion}) ${info.name}`;
+  },
+
+  async compose({ deps }: App): Promise<string> {
+    const { composeVersion } = await deps.engine.info();
+    const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
+    const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
+    if (major < minMajor || (major === minMajor && minor < minMinor))
+      throw new CheckFailure(`Compose ${composeVersion} is older than ${MIN_COMPOSE_VERSION.join('.')}`);
+    return composeVersion;
+  },
+
+  async clock({ deps }: App, tip: string): Promise<string> {
+    const now = deps.clock.nowMs();
+    const iso = new Date(now).toISOString();
+    if (now < EARLIEST_VALID_TIME_MS) throw new CheckFailure(`the system time ${iso} is too far in the past`);
+    const { committedAtMs } = tip === '' ? { committedAtMs: 0 } : await deps.source.commit(tip);
+    if (committedAtMs > now + MAX_CLOCK_SKEW_MS)
+      throw new CheckFailure(
+        `the system time ${iso} is behind the latest commit, dated ${new Date(committedAtMs).toISOString()}`,
+      );
+    return iso;
+  },
+
+  /** Checks that the configured key or token works, without reading any secret. */
+  async vault({ deps: { vault } }: App): Promise<string> {
+    if (!vault) return 'not configured';
+    await vault.check();
+    return 'readable and writable';
+  },
+
+  /** Checks that signatures can be verified: the key files, anchor, ledger and policy, most disruptive first. */
+  async trust(app: App, tip: string): Promise<string> {
+    const { trust } = app.deps;
+    const assertTipAccepted = async (): Promise<void> => {
+      const denied = tip === '' ? null : await app.checkTip();
+      if (denied === null) return;
+      const { why, help } = describeDeniedTip(denied, trust?.deploy ?? 'none');
+      throw new CheckFailure(why, help);
+    };
+    if (!trust) {
+      await assertTipAccepted();
+      return 'not configured: deploys need no signature and requests are disabled';
+    }
+    const { deploy, anchor, ledger } = trust;
+    const { revoked, allowedSigners, keyring } = await trust.files();
+    const keyFiles = Object.entries({ revokedFile: revoked, allowedSignersFile: allowedSigners, keyringFile: keyring });
+    for (const [name, content] of keyFiles)
+      if (content === null)
+        throw new CheckFailure(
+          `cannot read trust.${name}, so no signature counts`,
+          `create the file and make it readable by the controller${name === 'revokedFile' ? '; an empty file revokes nothing' : ''}`,
+        );
+    const { parseTrustRoots } = await import('../../../core/trust/signature/trust-roots.ts');
+    const names = {
+      revoked: 'trust.revokedFile',
+      allowedSigners: 'trust.allowedSignersFile',
+      keyring: 'trust.keyringFile',
+    };
+    const { refusal } = await parseTrustRoots({
+      ...(revoked ? { revoked } : {}),
+      ...(allowedSigners ? { allowedSigners } : {}),
+      ...(keyring ? { keyring } : {}),
+      names,
+    });
+    if (refusal !== null)
+      throw new CheckFailure(`${toSafeLine(refusal.detail)}, so no signature counts`, getTrustHelp(refusal.code));
+    if (!anchor || !ledger) {
+      await assertTipAccepted();
+      if (deploy !== 'none')
+        return `deploy: ${deploy}, using this host's key files; no anchor, so requests are disabled`;
+      return 'deploy: none, no anchor: deploys need no signature and requests are disabled';
+    }
+    if (tip === '') return `deploy: ${deploy}, fleet ${anchor.fleetId}; the source was not fetched`;
+    const { chain, descendsFromGenesis, descendsFromAccepted } = await app.trustStatus().catch((error: unknown) => {
+      // USAGE means that the anchor's ref differs from the watched ref.
+      if (error instanceof Fault && error.code === 'USAGE')
+        throw new CheckFailure(
+          error.message,
+          "use the anchor's ref in `sources`, or create an anchor for the watched ref",
+        );
+      throw error;
+    });
+    if (!descendsFromGenesis)
+      throw new CheckFailure(
+        `${tip.slice(0, 12)} does not descend from ${anchor.genesis.slice(0, 12)}, the genesis commit of the anchor`,
+        'point `sources` at the repository in which `windlass trust init` created the anchor',
+      );
+    if (!descendsFromAccepted) throw new CheckFailure('the branch was rewritten', getTrustHelp('history-rewritten'));
+    const { effective, drift } = chain;
+    if (effective === null)
+      throw new CheckFailure(
+        `no policy is in effect: ${toSafeLine(`${drift?.reason ?? ''} ${drift?.detail ?? ''}`.trim())}`,
+        drift === null ? getTrustHelp('policy-absent') : getTrustHelp(drift.reason),
+      );
+    await assertTipAccepted();
+    const acceptedTip = ledger.acceptedTip();
+    const ledgerStatus =
+      acceptedTip === null
+        ? 'the ledger is new: signatures made before the first commit is accepted do not count'
+        : `ledger at ${acceptedTip.slice(0, 12)}`;
+    return `deploy: ${deploy}, policy version ${effective.version}, ${ledgerStatus}`;
+  },
+
+  locks({ deps }: App): string {
+    const held = deps.store.leases().filter((lease) => lease.expiresAtMs > deps.clock.nowMs());
+    if (held.length === 0) return 'nothing is locked';
+    const names = held.map(
+      (lease) => `${lease.name}${deps.settings.hasEnded(lease.owner) ? ' (its process has exited)' : ''}`,
+    );
+    return `locked: ${names.join(', ')}`;
+  },
+
+  controller(app: App): string {
+    const controller = app.controller();
+    if (!controller) return 'not running on this state directory';
+    return `running for ${formatAge(app.deps.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
+  },
+};

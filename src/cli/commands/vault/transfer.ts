@@ -1,0 +1,101 @@
+// `windlass vault export|import`: transfer all secrets between vaults in an age-encrypted file.
+import { writeFile } from 'node:fs/promises';
+import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { readBounded } from '../../read-bounded.ts';
+import { plural } from '../../views/diagnostic.ts';
+
+const MAX_EXPORT_BYTES = 64 * 1024 * 1024;
+const MAX_IDENTITY_BYTES = 64 * 1024;
+
+export const exportVault: Command = {
+  path: ['vault', 'export'],
+  summary: 'export all secrets to an age-encrypted file',
+  usage: '',
+  example:
+    'windlass vault export --recipient age1xmwwc06ly3ee5rytxm9mflaz2u56jjj36s0mypdrwsvlul66mv4q47ryef --out vault.age',
+  arity: [0, 0],
+  flags: {
+    recipient: {
+      type: 'string',
+      value: 'AGE1…',
+      multiple: true,
+      help: 'an age recipient that can decrypt the file; may be repeated',
+    },
+    out: { type: 'string', value: 'FILE', help: 'the file to create; default: stdout' },
+  },
+  async run({ io, json, flags, openApp }) {
+    const recipients = listFlag(flags, 'recipient');
+    if (recipients.length === 0)
+      throw new UsageError(
+        '--recipient is missing\n  help     pass --recipient age1…; run `windlass vault key` on another controller to print its recipient',
+      );
+    for (const recipient of recipients)
+      if (!/^age1[0-9a-z]{20,4000}$/.test(recipient))
+        throw new UsageError(
+          recipient.startsWith('AGE-SECRET-KEY-')
+            ? '--recipient takes a public key (age1…), not a secret key; rotate the key that you just passed'
+            : `--recipient takes an age recipient (age1…), not ${recipient.slice(0, 80)}`,
+        );
+    const file = textFlag(flags, 'out');
+    const { sealed, count } = await (await openApp('state')).vault.export(recipients);
+    if (file !== undefined)
+      try {
+        await writeFile(file, sealed, { mode: 0o600, flag: 'wx' });
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        throw new UsageError(`cannot write ${file}: ${code === 'EEXIST' ? 'the file already exists' : code}`);
+      }
+    if (json)
+      io.printUnredacted(JSON.stringify({ secrets: count, recipients, ...(file ? { file } : { sealed }) }, null, 2));
+    else if (file === undefined) io.printUnredacted(sealed.trimEnd());
+    io.log(
+      `${plural(count, 'secret')} exported for ${plural(recipients.length, 'recipient')}${file ? ` to ${file}` : ''}`,
+    );
+    return EXIT.done;
+  },
+};
+
+export const importVault: Command = {
+  path: ['vault', 'import'],
+  summary: 'import secrets from a vault export',
+  details: 'Existing secrets keep their values unless --overwrite is given.',
+  usage: 'FILE',
+  example: 'windlass vault import vault.age',
+  arity: [1, 1],
+  flags: {
+    identity: {
+      type: 'string',
+      value: 'FILE',
+      help: "the age key that decrypts the file; default: this controller's key",
+    },
+    overwrite: { type: 'boolean', help: 'replace existing secrets that have a different value' },
+  },
+  async run({ io, json, flags, args, openApp }) {
+    const sealed = (await readBounded(args[0] ?? '', MAX_EXPORT_BYTES, 'an export')).toString('latin1');
+    const keyFile = textFlag(flags, 'identity');
+    const identity = keyFile === undefined ? null : await readBounded(keyFile, MAX_IDENTITY_BYTES, 'an age key');
+    const app = await openApp('state');
+    const {
+      made: created,
+      same: unchanged,
+      changed,
+      kept,
+    } = await app.vault.import(sealed, {
+      ...(identity === null ? {} : { identity: identity.toString('utf8') }),
+      overwrite: flags['overwrite'] === true,
+    });
+    if (json) io.json({ made: created, same: unchanged, changed, kept });
+    for (const { key, scope } of kept) io.log(`kept secret ${key} in ${scope}: the export has a different value`);
+    io.log(
+      [
+        `${created.length} created`,
+        `${unchanged.length} unchanged`,
+        ...(changed.length > 0 ? [`${changed.length} overwritten`] : []),
+        ...(kept.length > 0 ? [`${kept.length} kept with a different value; \`--overwrite\` replaces them`] : []),
+      ].join(', '),
+    );
+    if (created.length + changed.length > 0) await app.notifyController('');
+    return kept.length > 0 ? EXIT.failed : EXIT.done;
+  },
+};

@@ -1,0 +1,121 @@
+// `windlass vault get|list|rm|key`: inspect and remove secrets. A value is printed only with `--reveal`.
+import { formatAge } from '../../../core/status/format-condition.ts';
+import type { SecretName } from '../../../surface.ts';
+import { type Command, type Flag, type Flags, textFlag, UsageError } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { formatTable } from '../../views/table.ts';
+
+type Scope = SecretName['scope'];
+
+export const SCOPE_FLAG: Flag = { type: 'string', value: 'SCOPE', help: 'stack/NAME, group/NAME or fleet' };
+
+/** Reads --scope, which is required if `fallback` is null. Throws UsageError. */
+export function readScopeFlag(flags: Flags, fallback: Scope | null): Scope {
+  const scope = textFlag(flags, 'scope');
+  if (scope === undefined) {
+    if (fallback === null)
+      throw new UsageError(
+        '--scope is missing\n  help     pass --scope stack/NAME, --scope group/NAME or --scope fleet',
+      );
+    return fallback;
+  }
+  if (scope !== 'fleet' && !/^(stack|group)\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(scope))
+    throw new UsageError(`--scope takes stack/NAME, group/NAME or fleet, not ${scope}`);
+  return scope as Scope;
+}
+
+export const get: Command = {
+  path: ['vault', 'get'],
+  summary: "show a secret's metadata, or its value with --reveal",
+  usage: 'KEY',
+  example: 'windlass vault get smtp-password --scope fleet --reveal',
+  arity: [1, 1],
+  flags: {
+    scope: { ...SCOPE_FLAG, help: `${SCOPE_FLAG.help}; default: fleet` },
+    reveal: { type: 'boolean', help: "print only the secret's value to stdout" },
+  },
+  async run({ io, json, flags, args, openApp }) {
+    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, 'fleet') };
+    const app = await openApp('state');
+    if (flags['reveal']) {
+      const value = await app.vault.reveal(name);
+      io.printUnredacted(json ? JSON.stringify({ ...name, value }, null, 2) : value);
+      return EXIT.done;
+    }
+    const metadata = await app.vault.describe(name);
+    if (json) io.json(metadata);
+    else {
+      const age = formatAge(app.deps.clock.nowMs() - metadata.updatedAtMs);
+      io.print(`secret ${name.key} in ${name.scope}: set ${age} ago, ${metadata.length}`);
+    }
+    return EXIT.done;
+  },
+};
+
+export const list: Command = {
+  path: ['vault', 'list'],
+  summary: 'list the names of the secrets',
+  usage: '',
+  example: 'windlass vault list',
+  arity: [0, 0],
+  flags: { scope: { ...SCOPE_FLAG, help: `list only this scope: ${SCOPE_FLAG.help}` } },
+  async run({ io, json, flags, openApp }) {
+    const scope = flags['scope'] === undefined ? null : readScopeFlag(flags, null);
+    const app = await openApp('state');
+    const secrets = (await app.vault.list()).filter((secret) => scope === null || secret.scope === scope);
+    const now = app.deps.clock.nowMs();
+    if (json) io.json(secrets);
+    else if (secrets.length === 0) io.log('no secrets found');
+    else
+      io.print(
+        formatTable(
+          ['SCOPE', 'KEY', 'SET'],
+          secrets.map((secret) => [secret.scope, secret.key, `${formatAge(now - secret.updatedAtMs)} ago`]),
+          io.width,
+        ),
+      );
+    return EXIT.done;
+  },
+};
+
+export const rm: Command = {
+  path: ['vault', 'rm'],
+  summary: 'permanently remove a secret',
+  usage: 'KEY',
+  example: 'windlass vault rm smtp-password --scope fleet --yes',
+  arity: [1, 1],
+  flags: { scope: SCOPE_FLAG, yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' } },
+  async run({ io, json, flags, args, openApp, stop }) {
+    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, null) };
+    const app = await openApp('state');
+    if (!flags['yes']) {
+      await app.vault.describe(name);
+      if (!io.interactive)
+        throw new UsageError(
+          'cannot ask for confirmation: not running in a terminal\n  help     pass --yes to remove the secret permanently',
+        );
+      if (!(await io.confirm(`Permanently remove secret ${name.key} in ${name.scope}?`, stop))) {
+        const { DeclinedError } = await import('../../../engine/pipeline.ts');
+        throw new DeclinedError();
+      }
+    }
+    await app.vault.remove(name);
+    if (json) io.json({ ...name, removed: true });
+    io.log(`removed secret ${name.key} in ${name.scope}; if a stack generates it, the next deploy creates a new value`);
+    return EXIT.done;
+  },
+};
+
+export const key: Command = {
+  path: ['vault', 'key'],
+  summary: "print this controller's age recipient (public key)",
+  usage: '',
+  example: 'windlass vault key',
+  arity: [0, 0],
+  async run({ io, json, openApp }) {
+    const recipient = await (await openApp('state')).vault.recipient();
+    if (json) io.json({ recipient });
+    else io.print(recipient);
+    return EXIT.done;
+  },
+};

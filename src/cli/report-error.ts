@@ -1,0 +1,38 @@
+// Turns any error that a command throws into a message and an exit code.
+import { Fault } from '../core/fault.ts';
+import type { Diagnostic } from '../core/spec/diagnostic.ts';
+import { CancelledError, DeclinedError } from '../engine/pipeline.ts';
+import { UsageError } from './command.ts';
+import { EXIT, toExitCode } from './exit-codes.ts';
+import type { Io } from './io.ts';
+import { formatDiagnostic } from './views/diagnostic.ts';
+import { formatFault } from './views/fault.ts';
+
+/** Prints the error to stderr and returns the exit code. */
+export function reportError(io: Io, error: unknown): number {
+  const { stderrPainter } = io;
+  if (error instanceof UsageError) {
+    io.log(`${stderrPainter.paint('red', 'error[USAGE]')}: ${error.message}`);
+    return EXIT.usage;
+  }
+  if (error instanceof DeclinedError) {
+    io.log('declined: nothing was changed');
+    return EXIT.declined;
+  }
+  if (error instanceof CancelledError)
+    return reportError(io, new Fault('CANCELLED', 'the command was cancelled before it finished'));
+  if (error instanceof Fault) {
+    io.log(formatFault(stderrPainter, error));
+    return toExitCode(error);
+  }
+  if (error instanceof Error && 'diagnostics' in error) {
+    for (const diagnostic of error.diagnostics as readonly Diagnostic[])
+      io.log(formatDiagnostic(stderrPainter, diagnostic));
+    return EXIT.usage;
+  }
+  io.log(
+    `${stderrPainter.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+  );
+  io.log('  help     this is a bug in Windlass; please report it with the lines above');
+  return EXIT.failed;
+}

@@ -1,0 +1,76 @@
+// Puts secret values into a resolved project and updates the labels that depend on them.
+import { LABELS } from '../../state/labels.ts';
+import { digestParts, getInjectedContent } from '../content-digests.ts';
+import type { ComposeJson, ProjectContext } from '../project-context.ts';
+import { mapEntries, mapField, parseRawJson, rawString, stringifyRawJson } from '../raw-json.ts';
+import { escapeGoJson, findTokens, replaceTokens } from './token.ts';
+
+/**
+ * Replaces secret tokens with their values. The content labels were computed from names and references only, so they
+ * are updated too. Otherwise Compose would not recreate a container when a value changes.
+ */
+export function substituteSecrets(
+  context: ProjectContext,
+  tokenized: string,
+  resolveSecret: (ref: string) => string,
+): string {
+  // Escape values as Compose does, with `$` doubled: the model is parsed as a Compose file again and its text is
+  // hashed.
+  const substitute = (text: string) =>
+    replaceTokens(text, (ref) => escapeGoJson(resolveSecret(ref)).replaceAll('$', '$$$$'));
+  const labels = rehashLabels(context, tokenized, resolveSecret);
+  return substitute(labels.size === 0 ? tokenized : withLabels(tokenized, labels));
+}
+
+/**
+ * Recomputes, by service, the labels that depend on secrets or variables. They are salted because `docker inspect`
+ * shows them.
+ */
+function rehashLabels(
+  context: ProjectContext,
+  tokenized: string,
+  resolveSecret: (ref: string) => string,
+): ReadonlyMap<string, Readonly<Record<string, string>>> {
+  const model: ComposeJson = JSON.parse(tokenized);
+  const byService = new Map<string, Readonly<Record<string, string>>>();
+  for (const [name, service] of Object.entries<ComposeJson>(model.services ?? {})) {
+    const injected = (['configs', 'secrets'] as const).flatMap((kind) =>
+      (service[kind] ?? []).map((use: ComposeJson) => getInjectedContent(context, model[kind]?.[use.source] ?? {})),
+    );
+    const values = injected.filter(([, variable]) => variable !== null);
+    const updated: Record<string, string> = {};
+    const rehash = (label: string, content: string): void => {
+      const before = service.labels?.[label];
+      const refs = findTokens(content);
+      if (before === undefined || refs.length + values.length === 0) return;
+      updated[label] = digestParts(
+        context.salt,
+        before,
+        JSON.stringify([values, refs.map((ref) => [ref, resolveSecret(ref)])]),
+      );
+    };
+    rehash(LABELS.content, JSON.stringify(injected));
+    // The definition label replaces Compose's hash in the diff, so it must cover every secret of the service.
+    rehash(LABELS.definition, JSON.stringify([injected, service]));
+    if (Object.keys(updated).length > 0) byService.set(name, updated);
+  }
+  return byService;
+}
+
+/** Changes the values of existing service labels. It adds no labels. */
+function withLabels(text: string, labels: ReadonlyMap<string, Readonly<Record<string, string>>>): string {
+  const project = mapField(parseRawJson(text), 'services', (all) =>
+    mapEntries(all, (service) => {
+      const replacements = labels.get(service.key);
+      if (!replacements) return service;
+      const value = mapField(service.value, 'labels', (found) =>
+        mapEntries(found, (label) => {
+          const replacement = Object.hasOwn(replacements, label.key) ? replacements[label.key] : undefined;
+          return replacement === undefined ? label : { ...label, value: rawString(replacement) };
+        }),
+      );
+      return { ...service, value };
+    }),
+  );
+  return stringifyRawJson(project);
+}

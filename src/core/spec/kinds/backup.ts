@@ -1,0 +1,125 @@
+// The schema of an app's backup.yaml, its validation, and how it merges with a stack's backup settings.
+import { type Static, Type } from 'typebox';
+import { validateSchedule } from '../../status/schedule.ts';
+import type { Diagnostic, Place } from '../diagnostic.ts';
+import { didYouMean, formatNameList } from '../suggest.ts';
+import { documentHeader, Name, strict } from './common.ts';
+import { BackupSettings, type QUIESCE } from './stack.ts';
+
+export type Quiesce = (typeof QUIESCE)[number];
+
+const JobNames = Type.Array(Name, { minItems: 1, maxItems: 100, uniqueItems: true, description: 'names of jobs' });
+
+export const Backup = Type.Object(
+  {
+    ...documentHeader('Backup'),
+    description: Type.Optional(Type.String()),
+    dump: Type.Optional({ ...JobNames, description: 'jobs that write dumps, run in pre_backup, in this order' }),
+    restore: Type.Optional({ ...JobNames, description: 'jobs that rebuild data from its dumps, in this order' }),
+    'x-windlass-restore': Type.Optional(
+      Type.Object(
+        {
+          singleBoot: Type.Boolean({
+            description: 'true or false: whether a restored stack needs only one boot instead of two',
+          }),
+        },
+        {
+          ...strict,
+          description: 'overrides the number of boots after a restore, which is otherwise inferred from the jobs',
+        },
+      ),
+    ),
+    ...BackupSettings.properties,
+  },
+  { ...strict, title: 'Windlass Backup', description: 'The backup settings of an app (backup.yaml).' },
+);
+export type Backup = Static<typeof Backup>;
+
+/** The backup settings that both an app and a stack can set. */
+export type BackupConfig = Static<typeof BackupSettings>;
+
+/**
+ * A stack cannot override the volumes of an app with dump or restore jobs: an archive without the dump is not
+ * restorable.
+ */
+export const hasFixedVolumes = (app: Backup | null): boolean => (app?.dump ?? app?.restore) !== undefined;
+
+/** The stack's settings override the app's by key. `quiesce` and `exclude` are merged by entry. */
+export function mergeBackupSettings(app: Backup | null, stack: BackupConfig | null): BackupConfig {
+  const merged = (key: 'quiesce' | 'exclude') => (app?.[key] ?? stack?.[key]) && { ...app?.[key], ...stack?.[key] };
+  const all = {
+    ...app,
+    ...stack,
+    quiesce: merged('quiesce'),
+    exclude: merged('exclude'),
+    ...(hasFixedVolumes(app) ? { volumes: app?.volumes } : {}),
+  };
+  return Object.fromEntries(
+    Object.entries(all).filter(([key, value]) => key in BackupSettings.properties && value !== undefined),
+  );
+}
+
+/** Reports cron schedules that cannot be parsed or never fire. */
+export function checkBackupSchedules(
+  settings: BackupConfig,
+  place: (path: readonly (string | number)[]) => Place,
+): readonly Diagnostic[] {
+  const diagnostics: Diagnostic[] = [];
+  const checkSchedule = (schedule: string | undefined, path: readonly string[]): void => {
+    const problem = schedule === undefined ? null : validateSchedule(schedule);
+    if (problem !== null)
+      diagnostics.push({
+        severity: 'error',
+        code: 'SPEC_INVALID',
+        summary: `wrong value for \`${path.join('.')}\``,
+        detail: `${problem}; found ${schedule}`,
+        help: 'use five fields in UTC: minute, hour, day, month and weekday',
+        place: place(path),
+      });
+  };
+  checkSchedule(settings.schedule, ['schedule']);
+  checkSchedule(settings.drill?.schedule, ['drill', 'schedule']);
+  return diagnostics;
+}
+
+/** Checks what the schema cannot express: valid schedules, and that the named jobs and services exist. */
+export function checkBackupReferences(
+  backup: Partial<Backup>,
+  known: {
+    /** Null skips the checks of jobs and schedules, for callers that have already run them. */
+    readonly jobs: readonly string[] | null;
+    /** Null until the template is rendered, which skips the check of services. */
+    readonly services: readonly string[] | null;
+  },
+  place: (path: readonly (string | number)[], of?: 'key' | 'value') => Place,
+): readonly Diagnostic[] {
+  const diagnostics: Diagnostic[] = [...(known.jobs === null ? [] : checkBackupSchedules(backup, place))];
+  const { jobs } = known;
+  if (jobs !== null)
+    for (const list of ['dump', 'restore'] as const)
+      for (const [index, job] of (backup[list] ?? []).entries())
+        if (!jobs.includes(job))
+          diagnostics.push({
+            severity: 'error',
+            code: 'JOB_UNKNOWN',
+            summary: `unknown job \`${job}\``,
+            detail:
+              jobs.length === 0
+                ? `expected a file ${job}.job.yaml in the same folder; no jobs are defined`
+                : `expected one of ${formatNameList([...jobs].sort())}`,
+            ...didYouMean(job, jobs),
+            place: place([list, index]),
+          });
+  if (known.services !== null)
+    for (const service of Object.keys(backup.quiesce ?? {}))
+      if (!known.services.includes(service))
+        diagnostics.push({
+          severity: 'error',
+          code: 'SERVICE_UNKNOWN',
+          summary: `unknown service \`${service}\``,
+          detail: `expected one of ${formatNameList([...known.services].sort())}`,
+          ...didYouMean(service, known.services),
+          place: place(['quiesce', service], 'key'),
+        });
+  return diagnostics;
+}

@@ -1,0 +1,275 @@
+// The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
+import { type Static, Type } from 'typebox';
+import { Duration, documentHeader, mapOf, Name, oneOf, strict, Url, Window } from './common.ts';
+
+const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
+const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
+
+const Source = Type.Object(
+  {
+    name: Type.Optional(Name),
+    url: Type.String({
+      pattern:
+        '^(?:(?:https?|ssh|git|git\\+ssh|ssh\\+git|file)://|[/.\\[]|[\\w.+@-]+(?:@\\[|:(?!:|//)))[^\\s]{0,2000}$|^[^:\\n]{1,2000}$',
+      description: 'an http, https, ssh or git URL or the path of a local repository',
+    }),
+    ref: Type.Optional(
+      Type.String({
+        pattern: '^[^\\s~^:?*\\[\\\\-][^\\s~^:?*\\[\\\\]{0,250}$',
+        description: 'a branch, a tag or a full ref',
+      }),
+    ),
+    poll: Type.Optional(Duration),
+    username: Type.Optional(Type.String({ minLength: 1 })),
+    passwordFile: Type.Optional(Path),
+    sshKeyFile: Type.Optional(Path),
+    knownHostsFile: Type.Optional(Path),
+    caFile: Type.Optional(Path),
+  },
+  { ...strict, description: 'a repository to watch' },
+);
+
+const Trust = Type.Object(
+  {
+    deploy: Type.Optional(oneOf(['none', 'head', 'all'], { description: '`none`, `head` or `all`', default: 'none' })),
+    allowedSignersFile: Type.Optional(Path),
+    keyringFile: Type.Optional(Path),
+    revokedFile: Type.Optional(Path),
+    clockSkew: Type.Optional(Duration),
+    maxLifetime: Type.Optional(Duration),
+    anchor: Type.Optional(
+      Type.Object(
+        {
+          fleet: Type.String({ pattern: '^[0-9a-zA-Z-]{8,64}$', description: 'the id of the fleet' }),
+          ref: Type.String({ pattern: '^refs/[^\\s]{1,250}$', description: 'a full ref' }),
+          genesis: Type.String({ pattern: '^[0-9a-f]{40}$', description: 'a commit of 40 hex digits' }),
+          policy: Sha256,
+          environment: Type.String({ minLength: 1, maxLength: 100 }),
+        },
+        { ...strict, description: 'the trust anchor that `windlass trust init` writes' },
+      ),
+    ),
+  },
+  { ...strict, description: 'signature verification for commits and requests' },
+);
+
+const Node = Type.Object(
+  {
+    host: Type.String({
+      pattern: '^(?:unix:///|ssh://|tcp://|https?://)[^\\s]{1,500}$',
+      description: 'the address of an engine such as unix:///var/run/docker.sock or ssh://user@host',
+    }),
+    id: Type.Optional(Type.String({ minLength: 1 })),
+    ip: Type.Optional(Type.String({ minLength: 1 })),
+    meshIp: Type.Optional(Type.String({ minLength: 1 })),
+    internalIp: Type.Optional(Type.String({ minLength: 1 })),
+    hostname: Type.Optional(Type.String({ minLength: 1 })),
+    tlsDirectory: Type.Optional(Path),
+  },
+  { ...strict, description: 'a Docker engine' },
+);
+
+const Reconcile = Type.Object(
+  {
+    interval: Type.Optional(Duration),
+    concurrency: Type.Optional(
+      Type.Integer({
+        minimum: 1,
+        maximum: 256,
+        description: 'the number of stacks to reconcile in parallel',
+        default: 4,
+      }),
+    ),
+    timeout: Type.Optional(Duration),
+    settle: Type.Optional(Duration),
+    windows: Type.Optional(Type.Array(Window)),
+    pruneLimit: Type.Optional(
+      Type.Integer({
+        minimum: 0,
+        maximum: 100,
+        description: 'the percentage of stacks that may be pruned at once without confirmation',
+        default: 30,
+      }),
+    ),
+  },
+  { ...strict, description: 'reconcile intervals, timeouts and limits' },
+);
+
+const Vault = Type.Object(
+  {
+    kind: Type.Optional(
+      oneOf(['embedded', 'openbao', 'sops'], { description: '`embedded`, `openbao` or `sops`', default: 'embedded' }),
+    ),
+    identityFile: Type.Optional(Path),
+    address: Type.Optional(Url),
+    mount: Type.Optional(Type.String({ minLength: 1 })),
+    prefix: Type.Optional(
+      Type.String({
+        pattern: '^[A-Za-z0-9_-]+(?:/[A-Za-z0-9_-]+)*$',
+        maxLength: 200,
+        description: 'the path in the KV v2 mount under which secrets are stored',
+        default: 'windlass',
+      }),
+    ),
+    tokenFile: Type.Optional(Path),
+  },
+  { ...strict, description: 'the secret store' },
+);
+
+const Secrets = Type.Object(
+  {
+    environment: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: 'the name of a variable' }), {
+        description: 'the variables that `ref+env` may read in addition to WINDLASS_SECRET_*',
+      }),
+    ),
+    directory: Type.Optional(Path),
+  },
+  { ...strict, description: 'the variables and files on the controller host that secret references may read' },
+);
+
+const Restic = Type.Object(
+  {
+    repository: Type.String({
+      // A password in the URL would show up in listings and logs.
+      pattern: '^(?!.*://[^/]*:[^/]*@)[^\\s\\u0000-\\u001f]{1,1000}$',
+      description: 'a folder or a restic location such as sftp:user@host:/path, without a password',
+    }),
+    passwordFile: Path,
+    environmentFile: Type.Optional(
+      Type.String({
+        pattern: '^[^\\u0000]{1,4096}$',
+        description:
+          'a file of NAME=value lines for the backend, such as AWS_ACCESS_KEY_ID, on the host of the controller',
+      }),
+    ),
+  },
+  { ...strict, description: 'the restic repository for volume data (restic 0.18 or newer)' },
+);
+
+const SecretRef = Type.String({
+  pattern: '^ref\\+(?:vault|env|file)://[^\\s]{1,500}$',
+  description: 'a reference such as ref+file://s3-secret-key, ref+env://NAME or ref+vault://KEY (fleet scope)',
+});
+
+const storeFields = {
+  kind: Type.Optional(oneOf(['dir', 's3', 'sftp'], { description: '`dir`, `s3` or `sftp`', default: 'dir' })),
+  directory: Type.Optional(Path),
+  url: Type.Optional(
+    Type.String({
+      minLength: 1,
+      maxLength: 1000,
+      description: 'the URL of an S3 server, or sftp://USER@HOST[:PORT]/PATH, without a password',
+    }),
+  ),
+  bucket: Type.Optional(
+    Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$', description: 'the name of a bucket' }),
+  ),
+  prefix: Type.Optional(
+    Type.String({
+      pattern: '^[A-Za-z0-9._/-]{1,200}$',
+      description: 'the key prefix of the store in the bucket',
+    }),
+  ),
+  region: Type.Optional(Type.String({ pattern: '^[A-Za-z0-9-]{1,64}$', description: 'the region of the bucket' })),
+  pathStyle: Type.Optional(
+    Type.Boolean({ description: 'whether to use path-style bucket addressing; the default is true if `url` is set' }),
+  ),
+  caFile: Type.Optional(Path),
+  credentialsFile: Type.Optional(Path),
+  accessKey: Type.Optional(SecretRef),
+  secretKey: Type.Optional(SecretRef),
+  sshKeyFile: Type.Optional(Path),
+  passphrase: Type.Optional(SecretRef),
+  password: Type.Optional(SecretRef),
+  knownHostsFile: Type.Optional(Path),
+  hostKey: Type.Optional(
+    Type.String({
+      pattern: '^SHA256:[A-Za-z0-9+/]{43}=?$',
+      description: 'the fingerprint of a host key such as SHA256:…, as ssh-keygen -l prints it',
+    }),
+  ),
+};
+
+const Replica = Type.Object(
+  { name: Name, ...storeFields },
+  { ...strict, description: 'another store that gets a copy of each archive' },
+);
+
+const Archives = Type.Object(
+  {
+    ...storeFields,
+    replicas: Type.Optional(
+      Type.Array(Replica, { maxItems: 16, description: 'other stores that get a copy of each archive' }),
+    ),
+    trustedKeys: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$', description: 'a signing key, 32 bytes in base64' }), {
+        description:
+          'the signing keys of other controllers whose archives are trusted; `backups show` prints the key of an archive',
+      }),
+    ),
+    recipients: Type.Optional(
+      Type.Array(Type.String({ pattern: '^age1[0-9a-z]{20,}$', description: 'an age recipient' })),
+    ),
+    restic: Type.Optional(Restic),
+    helperImage: Type.Optional(
+      Type.String({
+        pattern: '^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,400}$',
+        description:
+          'a local image with GNU tar, used to read and write data that the controller cannot access directly',
+      }),
+    ),
+  },
+  { ...strict, description: 'the archive store' },
+);
+
+const Api = Type.Object(
+  {
+    listen: Type.Optional(
+      Type.String({
+        pattern: '^(?:(?:\\[[0-9a-fA-F:.]+\\]|[A-Za-z0-9.-]*):)?[0-9]{1,5}$|^unix:/[^\\s]{1,200}$',
+        description: 'HOST:PORT or unix:/PATH',
+        default: '127.0.0.1:8470',
+      }),
+    ),
+    tokenFile: Type.Optional(Path),
+    webhookSecretFile: Type.Optional(Path),
+  },
+  { ...strict, description: 'the HTTP interface' },
+);
+
+const Notify = Type.Object(
+  {
+    name: Type.Optional(Name),
+    kind: Type.Optional(oneOf(['webhook'], { description: '`webhook`', default: 'webhook' })),
+    url: Url,
+    secretFile: Type.Optional(Path),
+    levels: Type.Optional(
+      Type.Array(oneOf(['info', 'warning', 'error'], { description: 'info, warning or error' }), { minItems: 1 }),
+    ),
+    stacks: Type.Optional(Type.Array(Type.String({ minLength: 1 }), { description: 'names or globs of stacks' })),
+  },
+  { ...strict, description: 'a receiver of notifications' },
+);
+
+export const Controller = Type.Object(
+  {
+    ...documentHeader('Controller'),
+    state: Type.Optional(Path),
+    overlay: Type.Optional(Path),
+    envFileDirectories: Type.Optional(
+      Type.Array(Path, { description: 'the directories in which an absolute `env_file` may be' }),
+    ),
+    sources: Type.Optional(Type.Array(Source, { minItems: 1, description: 'the repositories to watch' })),
+    trust: Type.Optional(Trust),
+    nodes: Type.Optional(mapOf(Name, Node, 'the engines; `local` is the default one')),
+    reconcile: Type.Optional(Reconcile),
+    vault: Type.Optional(Vault),
+    secrets: Type.Optional(Secrets),
+    archives: Type.Optional(Archives),
+    api: Type.Optional(Api),
+    notify: Type.Optional(Type.Array(Notify)),
+  },
+  { ...strict, title: 'Windlass Controller', description: 'The configuration of a controller (windlass.yaml).' },
+);
+export type Controller = Static<typeof Controller>;

@@ -1,0 +1,32 @@
+// The schema of fleet.yaml: stack discovery, defaults, variables and groups for the whole repository.
+import { type Static, Type } from 'typebox';
+import { documentHeader, Glob, Identifier, mapOf, Name, Plain, strict } from './common.ts';
+import { stackSettingFields } from './stack.ts';
+
+export const Fleet = Type.Object(
+  {
+    ...documentHeader('Fleet'),
+    name: Type.Optional(Name),
+    description: Type.Optional(Type.String()),
+    discover: Type.Optional(
+      Type.Array(Glob, {
+        maxItems: 100,
+        description: 'globs of the folders to search for Compose projects; `.` is the root and a leading `!` excludes',
+        default: ['.', '*/', 'stacks/*/', 'services/*/', 'apps/*/'],
+      }),
+    ),
+    defaults: Type.Optional(
+      Type.Object(stackSettingFields, { ...strict, description: 'default settings, which each stack can override' }),
+    ),
+    vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
+    groups: Type.Optional(
+      mapOf(
+        Name,
+        Type.Array(Type.String({ minLength: 1, maxLength: 200 })),
+        'a map of groups to the names or globs of their stacks',
+      ),
+    ),
+  },
+  { ...strict, title: 'Windlass Fleet', description: 'The settings for all stacks of a repository (fleet.yaml).' },
+);
+export type Fleet = Static<typeof Fleet>;

@@ -1,0 +1,179 @@
+// The schema of stack.yaml, which instantiates an app or configures a plain Compose project.
+import { type Static, Type } from 'typebox';
+import { Version } from './app.ts';
+import {
+  Cron,
+  Duration,
+  documentHeader,
+  Identifier,
+  mapOf,
+  Name,
+  oneOf,
+  Port,
+  Service,
+  strict,
+  Timestamp,
+  Window,
+} from './common.ts';
+import { actionDefinition, Hooks } from './hooks.ts';
+
+/** The stack settings for which fleet.yaml can provide defaults. */
+export const stackSettingFields = {
+  node: Type.Optional(Name),
+  runtime: Type.Optional(oneOf(['compose', 'swarm'], { description: '`compose` or `swarm`', default: 'compose' })),
+  drift: Type.Optional(oneOf(['heal', 'warn', 'off'], { description: '`heal`, `warn` or `off`', default: 'heal' })),
+  prune: Type.Optional(
+    Type.Boolean({
+      description: 'true or false: whether to remove the containers when the stack is deleted from git',
+      default: true,
+    }),
+  ),
+  adopt: Type.Optional(
+    Type.Boolean({
+      description:
+        'true or false: whether to take over an existing project of the same name that Windlass did not create',
+      default: false,
+    }),
+  ),
+  onFailure: Type.Optional(oneOf(['hold', 'rollback'], { description: '`hold` or `rollback`', default: 'hold' })),
+  timeout: Type.Optional(Duration),
+  windows: Type.Optional(
+    Type.Array(Window, {
+      description: "the windows in which changes may be deployed; without any, the controller's windows apply",
+    }),
+  ),
+};
+
+const Count = Type.Integer({ minimum: 1, maximum: 100_000, description: 'the number of archives to keep' });
+
+const VolumeGlob = Type.String({
+  pattern: '^[^\\\\\\u0000-\\u001f]{1,200}$',
+  description: 'a glob of volume keys or bind mount sources as written in the Compose file, such as ./data',
+});
+
+export const QUIESCE = ['stop', 'pause', 'none'] as const;
+
+const PathGlob = Type.String({
+  pattern: '^(?!/)(?!(?:.*/)?\\.\\.(?:/|$))[^\\\\\\u0000-\\u001f]{1,500}$',
+  description:
+    'a glob relative to the volume root; `*` does not match `/`, and a matching folder is excluded with its contents',
+});
+
+export const BackupSettings = Type.Object(
+  {
+    quiesce: Type.Optional(
+      mapOf(
+        Service,
+        oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
+        'a map of services to how they are quiesced during a backup; an unlisted service is stopped if it mounts backed-up data',
+      ),
+    ),
+    volumes: Type.Optional(
+      Type.Object(
+        {
+          include: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
+          exclude: Type.Optional(Type.Array(VolumeGlob, { minItems: 1, maxItems: 100 })),
+        },
+        { ...strict, minProperties: 1, description: 'the volumes to back up; default: all' },
+      ),
+    ),
+    exclude: Type.Optional(
+      mapOf(
+        VolumeGlob,
+        Type.Array(PathGlob, { minItems: 1, maxItems: 100 }),
+        'a map of volumes or mounted folders to the paths to exclude, such as caches, sockets and device nodes; the archive records them',
+      ),
+    ),
+    schedule: Type.Optional(Cron),
+    keep: Type.Optional(
+      Type.Object(
+        {
+          last: Type.Optional(Count),
+          daily: Type.Optional(Count),
+          weekly: Type.Optional(Count),
+          monthly: Type.Optional(Count),
+        },
+        { ...strict, minProperties: 1, description: 'the retention policy for archives' },
+      ),
+    ),
+    drill: Type.Optional(Type.Object({ schedule: Cron }, { ...strict, description: 'the schedule of restore drills' })),
+    restic: Type.Optional(
+      Type.Array(VolumeGlob, {
+        maxItems: 100,
+        description:
+          'the volumes and folders to store in the restic repository of windlass.yaml; use [] for none and ["**"] for all',
+      }),
+    ),
+  },
+  { ...strict, description: 'the contents, schedule and retention of backups' },
+);
+
+const FilePath = Type.String({
+  pattern: '^[^\\\\\\u0000-\\u001f]{1,1000}$',
+  description: "a file path with `/`, relative to the stack's folder",
+});
+
+const Profile = Type.String({
+  pattern: '^(?:\\*|[A-Za-z0-9][A-Za-z0-9_.-]{0,254})$',
+  description: 'the name of a Compose profile, or "*" for all',
+});
+
+export const Stack = Type.Object(
+  {
+    ...documentHeader('Stack'),
+    name: Type.Optional(Name),
+    description: Type.Optional(Type.String()),
+    app: Type.Optional(Name),
+    version: Type.Optional(Version),
+    group: Type.Optional(Name),
+    files: Type.Optional(
+      Type.Array(FilePath, {
+        minItems: 1,
+        maxItems: 100,
+        description: 'a list of Compose files, as for `docker compose -f`',
+      }),
+    ),
+    profiles: Type.Optional(
+      Type.Array(Profile, { maxItems: 100, description: 'a list of profiles, as for `docker compose --profile`' }),
+    ),
+    envFiles: Type.Optional(
+      Type.Array(FilePath, {
+        minItems: 1,
+        maxItems: 100,
+        description: 'a list of env files that replace `.env`, as for `docker compose --env-file`',
+      }),
+    ),
+    dependsOn: Type.Optional(
+      Type.Array(Name, { maxItems: 100, description: 'a list of stacks that are deployed before this one' }),
+    ),
+    vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values of the variables of the app or Compose project')),
+    integrate: Type.Optional(mapOf(Identifier, Name, 'a map of plugs to their provider stacks')),
+    ports: Type.Optional(mapOf(Service, Type.Array(Port), 'a map of services to additional published ports')),
+    replicas: Type.Optional(
+      mapOf(
+        Service,
+        Type.Integer({ minimum: 0, maximum: 10_000, description: 'a replica count' }),
+        'a map of services to replica counts',
+      ),
+    ),
+    ...stackSettingFields,
+    suspend: Type.Optional(
+      Type.Object(
+        {
+          reason: Type.String({ minLength: 1, description: 'the reason for suspending the stack' }),
+          until: Type.Optional(Timestamp),
+        },
+        { ...strict, description: 'a map with `reason` and an optional end time in `until`' },
+      ),
+    ),
+    backup: Type.Optional(BackupSettings),
+    hooks: Type.Optional(Hooks),
+  },
+  {
+    ...strict,
+    $defs: actionDefinition,
+    title: 'Windlass Stack',
+    description: 'An instance of an app, or settings of the Compose project beside it.',
+  },
+);
+export type Stack = Static<typeof Stack>;

@@ -1,0 +1,148 @@
+// The variables of one Compose project. Literal values are read here; Compose is asked only when a value needs interpolation.
+
+import type { Place } from '../../diagnostic.ts';
+import { parseDotenv } from '../../dotenv.ts';
+import { detectEncryption } from '../../encrypted-file.ts';
+import type { Text } from '../../loaded.ts';
+import { isIndirect } from '../../validate/app-vars.ts';
+import type { Reading } from '../batch-reads.ts';
+import { isMissing, unreadableFileDiagnostic, wholeFile } from '../diagnostics.ts';
+import type { ProjectFiles } from './project-files.ts';
+
+/** Replaces a secret reference: the loader resolves no secrets, and names and paths are public. */
+const SECRET_PLACEHOLDER = '<windlass-secret>';
+
+export interface EnvFile {
+  readonly path: string;
+  readonly text: string;
+  readonly values: Readonly<Record<string, string>>;
+  readonly isTracked: boolean;
+  readonly isEncrypted: boolean;
+}
+
+type Failure = Exclude<Text, string>;
+
+export class ProjectEnvironment {
+  /** Later files win. */
+  readonly envFiles: EnvFile[] = [];
+  /** False once a value could not be determined. */
+  isCertain = true;
+  readonly #files: ProjectFiles;
+  readonly #vars: Readonly<Record<string, string>>;
+
+  constructor(files: ProjectFiles, vars: Readonly<Record<string, unknown>>) {
+    this.#files = files;
+    this.#vars = Object.fromEntries(
+      Object.entries(vars)
+        .filter(([, value]) => typeof value !== 'object')
+        .map(([name, value]) => [name, isIndirect(value) ? SECRET_PLACEHOLDER : String(value)]),
+    );
+  }
+
+  /** Reads an env file. Unless `requiredBy` is given, it may be absent. */
+  *readFile(path: string, requiredBy?: Place): Reading<EnvFile[]> {
+    const { text, isTracked } = yield* this.#files.read(path, requiredBy ?? wholeFile(path));
+    if (typeof text === 'string') {
+      const isEncrypted = detectEncryption(path, Buffer.from(text))?.startsWith('sops') ?? false;
+      return [{ path, text, values: parseDotenv(text), isTracked, isEncrypted }];
+    }
+    if (!requiredBy && (text.refused === 'missing' || text.refused === 'not-a-file')) return [];
+    this.isCertain = false;
+    this.#files.diagnostics.push(
+      requiredBy && isMissing(text)
+        ? {
+            severity: 'error',
+            code: 'REFERENCE_MISSING',
+            summary: `\`envFiles\` names ${path}, which does not exist`,
+            help: 'correct the path, commit the file, or put it into the overlay',
+            place: requiredBy,
+          }
+        : unreadableFileDiagnostic(path, text),
+    );
+    return [];
+  }
+
+  /** The env file that provides a variable; undefined if it is unset or comes from `vars`. */
+  findSource(name: string): EnvFile | undefined {
+    if (Object.hasOwn(this.#vars, name)) return undefined;
+    // SOPS leaves the keys of a dotenv file readable, but not those of a file that it encrypted as a whole.
+    return this.envFiles.findLast(
+      ({ values, isEncrypted }) => name in values || (isEncrypted && !('sops_mac' in values)),
+    );
+  }
+
+  /** The value of one of Compose's own settings, such as COMPOSE_FILE; '' if it is unset. */
+  *readSetting(name: string, place: Place): Reading<string> {
+    const source = this.findSource(name);
+    let value = this.#vars[name] ?? '';
+    if (source) {
+      const text = yield* this.#decrypt(source);
+      if (typeof text !== 'string') return this.#fail(wholeFile(source.path), text);
+      const written = parseDotenv(text)[name];
+      if (written === undefined || /[$\\]/.test(written))
+        return yield* this.require(`\${${name}:-}`, wholeFile(source.path));
+      value = written;
+    }
+    return this.#rejectSecret(value, name, place);
+  }
+
+  /** Interpolates a value that the project cannot be loaded without. A failure is reported and gives ''. */
+  *require(template: string, place: Place): Reading<string> {
+    if (!template.includes('$')) return template;
+    const result = yield* this.interpolate([template]);
+    return Array.isArray(result) ? this.#rejectSecret(result[0] ?? '', template, place) : this.#fail(place, result);
+  }
+
+  /** `defaults` have the lowest precedence and `overrides` the highest. */
+  *interpolate(
+    templates: readonly string[],
+    defaults: readonly EnvFile[] = [],
+    overrides: Readonly<Record<string, string>> = {},
+  ): Reading<string[] | Failure> {
+    const texts: string[] = [];
+    for (const file of [...defaults, ...this.envFiles]) {
+      const text = yield* this.#decrypt(file);
+      if (typeof text !== 'string') return text;
+      texts.push(text);
+    }
+    const vars = { ...this.#vars, ...overrides };
+    const answer = yield* this.#files.ask({ kind: 'interpolate', templates, dotenv: texts.join('\n'), vars });
+    return typeof answer === 'string' ? (JSON.parse(answer) as string[]) : answer;
+  }
+
+  /** Whether interpolation can put `..` into the template. If not, the path stays below its literal prefix or is a host path. */
+  *mayLeadUpwards(template: string, defaults: readonly EnvFile[]): Reading<boolean> {
+    const sources = [this.#vars];
+    for (const file of [...defaults, ...this.envFiles]) {
+      const text = yield* this.#decrypt(file);
+      if (typeof text === 'string') sources.push(parseDotenv(text));
+    }
+    const texts = new Set([template.slice(template.indexOf('$'))]);
+    for (const text of texts) {
+      if (text.includes('..')) return true;
+      for (const [, name = ''] of text.matchAll(/\$\{?(\w+)/g))
+        for (const source of sources) if (Object.hasOwn(source, name)) texts.add(source[name] ?? '');
+    }
+    return false;
+  }
+
+  *#decrypt({ path, text, isEncrypted }: EnvFile): Reading<Text> {
+    return isEncrypted ? yield* this.#files.ask({ kind: 'decrypt', path, text }) : text;
+  }
+
+  #rejectSecret(value: string, subject: string, place: Place): string {
+    if (!value.includes(SECRET_PLACEHOLDER)) return value;
+    return this.#fail(place, {
+      refused: 'failed',
+      code: 'VAR_INVALID',
+      message: `${subject} cannot take its value from a secret reference`,
+      help: 'use a plain value: project names, files and profiles appear in plans and labels',
+    });
+  }
+
+  #fail(place: Place, failure: Failure): string {
+    if (this.isCertain) this.#files.diagnostics.push({ ...unreadableFileDiagnostic(place.file, failure), place });
+    this.isCertain = false;
+    return '';
+  }
+}

@@ -1,0 +1,151 @@
+// Collects the repository entries of one Compose project: its folder, and what it references elsewhere.
+import type { TreeEntry } from '../../../state/listing.ts';
+import type { Diagnostic, Place } from '../../diagnostic.ts';
+import type { Query, Text, UnusableEntry } from '../../loaded.ts';
+import { dirname, isBelow } from '../../repository-path.ts';
+import { inspectTreeEntries } from '../../validate/unsafe-entries.ts';
+import { type Reading, readText } from '../batch-reads.ts';
+import { wholeFile } from '../diagnostics.ts';
+import { followLinks, MAX_LINKS } from '../links.ts';
+import type { Tree } from '../tree.ts';
+
+export class ProjectFiles {
+  readonly tree: Tree;
+  readonly folder: string;
+  readonly diagnostics: Diagnostic[] = [];
+  /** Paths outside the folder with their identity, and queries with their answer. A cached project is valid while both hold. */
+  readonly outside = new Map<string, string>();
+  readonly answers = new Map<Query, Text>();
+  /** The real paths of the tracked files that were read. */
+  readonly readPaths = new Set<string>();
+  readonly hasOverlay: boolean;
+  /** Paths outside the folder that belong to the project, with the reference that leads there. */
+  readonly #added = new Map<string, Place>();
+  #skipsCovered = false;
+
+  constructor(tree: Tree, folder: string, hasOverlay: boolean) {
+    this.tree = tree;
+    this.folder = folder;
+    this.hasOverlay = hasOverlay;
+  }
+
+  *ask(query: Query): Reading<Text> {
+    const answer = yield* readText(query);
+    this.answers.set(query, answer);
+    return answer;
+  }
+
+  /** Makes `path` part of the project. Returns false if git does not track it. */
+  add(path: string, from: Place): boolean {
+    const identity = this.tree.identity(path);
+    if (isBelow(path, this.folder)) return identity !== '';
+    this.outside.set(path, identity);
+    if (identity === '') {
+      // A missing parent folder may come back as a link or a submodule.
+      for (let parent = dirname(path); parent !== '' && !this.tree.hasFolder(parent); parent = dirname(parent))
+        this.outside.set(parent, this.tree.identity(parent));
+      return false;
+    }
+    const isCovered = this.#skipsCovered && [...this.#added.keys()].some((added) => isBelow(path, added));
+    if (!isCovered && !this.#added.has(path)) this.#added.set(path, this.#findOrigin(from));
+    return true;
+  }
+
+  /** From now on, paths inside an added folder are not listed again. The list is hashed into `sourceDigest`, which must stay stable. */
+  skipCoveredPaths(): void {
+    this.#skipsCovered = true;
+  }
+
+  /** Adds `path` and the links on the way to it. Returns the real path. */
+  *addThroughLinks(path: string, from: Place): Reading<string | null> {
+    const real = yield* followLinks(this.tree, path, (link) => this.add(link, from));
+    if (real !== null) this.add(real, from);
+    return real;
+  }
+
+  /** Adds and reads a file. A file that git does not track is read from the host. */
+  *read(path: string, from: Place): Reading<{ readonly text: Text; readonly isTracked: boolean }> {
+    if (path.startsWith('/')) return { text: yield* this.ask({ kind: 'host-file', path }), isTracked: false };
+    const real = yield* this.addThroughLinks(path, from);
+    if (real === null || this.tree.hasFolder(real)) return { text: { refused: 'not-a-file' }, isTracked: true };
+    if (!this.tree.entry(real)) {
+      const text: Text = this.hasOverlay ? yield* this.ask({ kind: 'host-file', path: real }) : { refused: 'missing' };
+      return { text, isTracked: false };
+    }
+    this.readPaths.add(real);
+    const text = yield* readText(real);
+    if (typeof text === 'string' || text.refused !== 'not-utf8') return { text, isTracked: true };
+    return { text: yield* readText({ kind: 'lenient-text', path: real }), isTracked: true };
+  }
+
+  /** Lists all entries, with the targets of links, and sets aside those that cannot be written to disk. */
+  *collect(): Reading<{ entries: TreeEntry[]; unusable: UnusableEntry[]; identities: string[] }> {
+    const { tree, folder } = this;
+    const entries = new Map<string, TreeEntry>();
+    const unusable: UnusableEntry[] = [];
+    const links: { link: string; target: string }[] = [];
+    this.#skipsCovered = false;
+    let pending = [folder, ...this.#added.keys()];
+    for (let round = 0; round <= MAX_LINKS && pending.length > 0; round++) {
+      const found = new Set(pending.flatMap((path) => tree.entry(path) ?? tree.below(path)));
+      const fresh = [...found].filter(({ path }) => !entries.has(path));
+      for (const entry of fresh) entries.set(entry.path, entry);
+      const inspected = yield* inspectTreeEntries(fresh);
+      for (const { path, diagnostic } of inspected.unusable)
+        unusable.push({ path, diagnostic: this.#placeAtReference(diagnostic) });
+      pending = [];
+      for (const { link, target } of inspected.targets) {
+        links.push({ link, target });
+        if (!isBelow(target, folder) && !this.#added.has(target) && this.add(target, wholeFile(link)))
+          pending.push(target);
+      }
+    }
+    const omitted = new Set(unusable.map(({ path }) => path));
+    const isOmitted = (path: string): boolean => path !== '' && (omitted.has(path) || isOmitted(dirname(path)));
+    return {
+      entries: [...entries.values()]
+        .filter(({ path }) => omitted.size === 0 || !isOmitted(path))
+        .sort((a, b) => (a.path < b.path ? -1 : 1)),
+      unusable: withLinkedPaths(unusable, links),
+      identities: [
+        `own ${folder} ${tree.identity(folder)}`,
+        ...[...this.#added.keys()].sort().map((path) => `${path} ${tree.identity(path)}`),
+      ],
+    };
+  }
+
+  /** The reference inside the folder that leads to a place outside it. */
+  #findOrigin(place: Place): Place {
+    if (isBelow(place.file, this.folder)) return place;
+    for (const [path, origin] of this.#added) if (isBelow(place.file, path)) return origin;
+    return place;
+  }
+
+  /** A problem outside the folder is reported at the reference, where the stack's owner can fix it. */
+  #placeAtReference(diagnostic: Diagnostic): Diagnostic {
+    if (!diagnostic.place) return diagnostic;
+    const place = this.#findOrigin(diagnostic.place);
+    if (place.file === diagnostic.place.file) return diagnostic;
+    return { ...diagnostic, detail: `${place.file} leads there; ${diagnostic.detail}`, place };
+  }
+}
+
+/** Links to a parent folder give an entry endless paths. */
+const MAX_UNUSABLE_PATHS = 1_000;
+
+/** Adds the other paths under which links make the entries reachable. */
+function withLinkedPaths(
+  unusable: readonly UnusableEntry[],
+  links: readonly { link: string; target: string }[],
+): UnusableEntry[] {
+  const byPath = new Map(unusable.map((entry) => [entry.path, entry]));
+  for (const { path, diagnostic } of byPath.values()) {
+    if (byPath.size >= MAX_UNUSABLE_PATHS) break;
+    for (const { link, target } of links) {
+      if (isBelow(path, link) || !(isBelow(target, path) || isBelow(path, target))) continue;
+      const alias = target === '' ? `${link}/${path}` : link + path.slice(target.length);
+      if (!byPath.has(alias)) byPath.set(alias, { path: alias, diagnostic });
+    }
+  }
+  return [...byPath.values()];
+}

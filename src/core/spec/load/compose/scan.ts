@@ -1,0 +1,242 @@
+// Scans a Compose file for the paths that it references and for `x-windlass` settings. It neither interpolates nor
+// merges, because a superset of the files that Compose reads is enough.
+import type { OnFileChange } from '../../../state/desired.ts';
+import type { Diagnostic, Place } from '../../diagnostic.ts';
+import { isSecretRef, parseMint } from '../../ref.ts';
+import { didYouMean } from '../../suggest.ts';
+import type { Parsed, Path } from '../../yaml.ts';
+
+export type ReferenceKind = 'include' | 'extends' | 'env_file' | 'label_file' | 'config' | 'secret' | 'bind' | 'build';
+
+export interface Reference {
+  readonly kind: ReferenceKind;
+  /** The path as written, before interpolation. */
+  readonly text: string;
+  readonly place: Place;
+  /** For `extends`, the service to take from the file. */
+  readonly service?: string;
+  /** For `include`, all of its files as written. */
+  readonly files?: readonly string[];
+  readonly projectDirectory?: string;
+}
+
+export interface Extension {
+  readonly onFileChange?: OnFileChange;
+  readonly oneShot?: boolean;
+  /** Whether SOPS files that the service mounts are decrypted. */
+  readonly decrypt?: boolean;
+}
+
+export interface ComposeScan {
+  /** Top-level `name`, uninterpolated. */
+  readonly name: string | null;
+  readonly services: readonly string[];
+  readonly references: readonly Reference[];
+  readonly extensions: Readonly<Record<string, Extension>>;
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+type YamlMap = Readonly<Record<string, unknown>>;
+
+const asMap = (value: unknown): YamlMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
+const asList = (value: unknown): readonly unknown[] =>
+  Array.isArray(value) ? value : value === undefined || value === null ? [] : [value];
+const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
+
+/** Build contexts and includes that Compose fetches by itself. */
+export const isRemote = (text: string): boolean =>
+  /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ||
+  /^git@/.test(text) ||
+  /^github\.com\//.test(text) ||
+  /^(?:service|target|docker-image|oci-layout):/.test(text);
+
+const startsAsPath = (text: string): boolean => /^(?:\.|\/|~|\$)/.test(text);
+
+/** If `only` is set, scans just that service and the services that it extends in the same file. */
+export function scanCompose(parsed: Parsed, only: string | null = null): ComposeScan {
+  const root = asMap(parsed.value);
+  const references: Reference[] = [];
+  const diagnostics: Diagnostic[] = [];
+  const extensions: Record<string, Extension> = {};
+  const services = asMap(root.services);
+  const add = (kind: ReferenceKind, text: unknown, path: Path, more: Partial<Reference> = {}) => {
+    if (isText(text)) references.push({ kind, text, place: parsed.place(path), ...more });
+  };
+
+  const scanService = (name: string, service: YamlMap): void => {
+    const servicePath = (...path: Path): Path => ['services', name, ...path];
+    const { extends: extended, env_file: envFile, label_file: labelFile, build, volumes } = service;
+    const file = asMap(extended).file;
+    if (isText(file)) {
+      const from = asMap(extended).service;
+      add('extends', file, servicePath('extends', 'file'), { service: isText(from) ? from : name });
+    }
+    for (const [index, item] of asList(envFile).entries())
+      add(
+        'env_file',
+        isText(item) ? item : asMap(item).path,
+        servicePath('env_file', ...(Array.isArray(envFile) ? [index] : [])),
+      );
+    for (const [index, item] of asList(labelFile).entries())
+      add('label_file', item, servicePath('label_file', ...(Array.isArray(labelFile) ? [index] : [])));
+    for (const [index, item] of asList(volumes).entries()) {
+      if (isText(item)) {
+        const source = parseShortSource(item);
+        if (source !== null) add('bind', source, servicePath('volumes', index));
+      } else if (asMap(item).type === 'bind') add('bind', asMap(item).source, servicePath('volumes', index, 'source'));
+    }
+    scanEnvironment(service.environment, servicePath('environment'));
+    const secretFile = asMap(service.credential_spec).file;
+    add('config', secretFile, servicePath('credential_spec', 'file'));
+    scanBuild(build, servicePath('build'));
+    const settings = service['x-windlass'];
+    if (settings !== undefined) {
+      const extension = parseServiceExtension(settings, (path, of) =>
+        parsed.place(servicePath('x-windlass', ...path), of),
+      );
+      extensions[name] = extension.value;
+      diagnostics.push(...extension.diagnostics);
+    }
+  };
+
+  /** Secret references in a plain Compose file are not resolved, so the reference text would become the password. */
+  const scanEnvironment = (environment: unknown, path: Path): void => {
+    const values = Array.isArray(environment)
+      ? environment.map((item, index): [Path, unknown] => [
+          [...path, index],
+          isText(item) ? item.slice(item.indexOf('=') + 1) : item,
+        ])
+      : Object.entries(asMap(environment)).map(([name, value]): [Path, unknown] => [[...path, name], value]);
+    for (const [place, value] of values)
+      if (isText(value) && (isSecretRef(value) || parseMint(value) !== null))
+        diagnostics.push({
+          severity: 'warning',
+          code: 'SECRET_NOT_OPENED',
+          summary: `${JSON.stringify(value)} is not resolved in a plain Compose file`,
+          detail: 'the container receives this literal text as the value',
+          help: 'move it to `vars:` in a stack.yaml next to this file, for example `vars: { PASSWORD: "…" }`, and use $PASSWORD here',
+          place: parsed.place(place),
+        });
+  };
+
+  const scanBuild = (build: unknown, path: Path): void => {
+    const context = isText(build) ? build : asMap(build).context;
+    if (isText(context) && !isRemote(context)) {
+      add('build', context, isText(build) ? path : [...path, 'context']);
+      const dockerfile = asMap(build).dockerfile;
+      if (isText(dockerfile) && !dockerfile.startsWith('/'))
+        add('build', `${context}/${dockerfile}`, [...path, 'dockerfile']);
+    }
+    const additional = asMap(build).additional_contexts;
+    const contexts = Array.isArray(additional)
+      ? additional.map((item) => (isText(item) ? item.slice(item.indexOf('=') + 1) : null))
+      : Object.values(asMap(additional));
+    for (const item of contexts)
+      if (isText(item) && !isRemote(item)) add('build', item, [...path, 'additional_contexts']);
+  };
+
+  if (only === null) {
+    for (const [index, item] of asList(root.include).entries()) {
+      const path: Path = ['include', index];
+      const files = isText(item) ? [item] : asList(asMap(item).path).filter(isText);
+      const directory = asMap(item).project_directory;
+      const first = files[0];
+      if (first !== undefined)
+        add('include', first, path, { files, ...(isText(directory) ? { projectDirectory: directory } : {}) });
+      for (const envFile of asList(asMap(item).env_file)) add('env_file', envFile, [...path, 'env_file']);
+    }
+    for (const [name, service] of Object.entries(services)) scanService(name, asMap(service));
+    for (const [section, kind] of [
+      ['configs', 'config'],
+      ['secrets', 'secret'],
+    ] as const)
+      for (const [name, definition] of Object.entries(asMap(root[section])))
+        add(kind, asMap(definition).file, [section, name, 'file']);
+  } else {
+    const seen = new Set<string>();
+    for (let name: string | null = only; name !== null && !seen.has(name); ) {
+      seen.add(name);
+      const service = asMap(services[name]);
+      scanService(name, service);
+      const extended = service.extends;
+      const next: unknown = isText(extended)
+        ? extended
+        : asMap(extended).file === undefined
+          ? asMap(extended).service
+          : null;
+      name = isText(next) ? next : null;
+    }
+  }
+  return {
+    name: isText(root.name) ? root.name : null,
+    services: Object.keys(services),
+    references,
+    extensions,
+    diagnostics,
+  };
+}
+
+/** Returns the host path of a mount in short syntax, or null for a named or anonymous volume. */
+function parseShortSource(text: string): string | null {
+  if (!startsAsPath(text)) return null;
+  // A `:` inside `${NAME:-default}` does not end the source.
+  let depth = 0;
+  for (let index = 0; index < text.length; index++) {
+    if (text.startsWith('${', index)) depth++;
+    else if (text[index] === '}' && depth > 0) depth--;
+    else if (text[index] === ':' && depth === 0) return text.slice(0, index);
+  }
+  return null;
+}
+
+const FILE_CHANGES = ['recreate', 'restart', 'ignore'] as const;
+
+/** Parses a service's `x-windlass` settings and rejects unknown keys. */
+export function parseServiceExtension(
+  settings: unknown,
+  place: (path: Path, of?: 'key' | 'value') => Place,
+): { readonly value: Extension; readonly diagnostics: readonly Diagnostic[] } {
+  const diagnostics: Diagnostic[] = [];
+  const reportError = (
+    path: Path,
+    of: 'key' | 'value',
+    summary: string,
+    detail: string,
+    more: { help?: string } = {},
+  ) => diagnostics.push({ severity: 'error', code: 'SPEC_INVALID', summary, detail, ...more, place: place(path, of) });
+  if (typeof settings !== 'object' || settings === null || Array.isArray(settings)) {
+    reportError([], 'value', 'wrong type for `x-windlass`', 'expected a map with `onFileChange` or `oneShot`');
+    return { value: {}, diagnostics };
+  }
+  let value: Extension = {};
+  for (const [key, item] of Object.entries(settings)) {
+    if (key === 'oneShot' || key === 'decrypt') {
+      if (typeof item === 'boolean') value = { ...value, [key]: item };
+      else reportError([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
+    } else if (key === 'onFileChange') {
+      const signal = typeof item === 'string' ? /^signal:((?:SIG)?[A-Z][A-Z0-9+-]{0,15})$/.exec(item) : null;
+      const kind = FILE_CHANGES.find((candidate) => candidate === item);
+      if (signal) value = { ...value, onFileChange: { kind: 'signal', signal: signal[1] ?? '' } };
+      else if (kind) value = { ...value, onFileChange: { kind } };
+      else
+        reportError(
+          [key],
+          'value',
+          'wrong value for `x-windlass.onFileChange`',
+          'expected recreate, restart, ignore or signal:NAME such as signal:HUP',
+          {
+            ...(typeof item === 'string' ? didYouMean(item, FILE_CHANGES) : {}),
+          },
+        );
+    } else
+      reportError(
+        [key],
+        'key',
+        `unknown key \`${key}\` in \`x-windlass\``,
+        'expected one of onFileChange, oneShot, decrypt',
+        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt']),
+      );
+  }
+  return { value, diagnostics };
+}

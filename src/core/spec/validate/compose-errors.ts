@@ -1,0 +1,117 @@
+// Maps Compose's error messages, which have no line numbers, to keys in the file. Unrecognized messages yield null.
+
+import { findClosestMatch } from '../suggest.ts';
+import type { Parsed, Path } from '../yaml.ts';
+
+/** The keys of the Compose specification. They are only used for suggestions; Compose does the validation. */
+const ROOT_KEYS = 'name version services networks volumes secrets configs include models'.split(' ');
+const SERVICE_KEYS =
+  `annotations attach blkio_config build cap_add cap_drop cgroup cgroup_parent command configs container_name
+  cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset credential_spec depends_on deploy develop
+  device_cgroup_rules devices dns dns_opt dns_search domainname entrypoint env_file environment expose extends external_links extra_hosts
+  gpus group_add healthcheck hostname image init ipc isolation label_file labels links logging mac_address mem_limit mem_reservation
+  mem_swappiness memswap_limit models network_mode networks oom_kill_disable oom_score_adj pid pids_limit platform ports post_start
+  pre_stop privileged profiles provider pull_policy read_only restart runtime scale secrets security_opt shm_size stdin_open
+  stop_grace_period stop_signal storage_opt sysctls tmpfs tty ulimits use_api_socket user userns_mode uts volumes volumes_from
+  working_dir`.split(/\s+/);
+const PER_SERVICE: Readonly<Record<string, string>> = {
+  volume: 'volumes',
+  network: 'networks',
+  config: 'configs',
+  secret: 'secrets',
+  service: 'depends_on',
+};
+
+interface ErrorPattern {
+  readonly pattern: RegExp;
+  readonly path: (match: readonly string[], root: unknown) => Path | null;
+}
+
+const ROOTS = '(?:services|networks|volumes|configs|secrets)';
+
+/** The first matching pattern wins. */
+const ERROR_PATTERNS: readonly ErrorPattern[] = [
+  {
+    pattern: new RegExp(`(?:^|[\\s:'])(${ROOTS}(?:[.[][^\\s.[\\]:']+\\]?)*)? additional propert(?:y|ies) '([^']+)'`),
+    path: ([path = '', extra = '']) => [...parseKeyPath(path), extra],
+  },
+  {
+    pattern: /service "([^"]+)" (?:refers to|depends on) undefined (volume|network|config|secret|service)/,
+    path: ([service = '', kind = '']) => ['services', service, PER_SERVICE[kind] ?? ''],
+  },
+  { pattern: /service "([^"]+)"/, path: ([service = '']) => ['services', service] },
+  { pattern: /dependency cycle detected: (\S+) ->/, path: ([service = '']) => ['services', service, 'depends_on'] },
+  { pattern: /circular reference:\s+(\S+) in /i, path: ([service = '']) => ['services', service, 'extends'] },
+  { pattern: /include cycle detected/, path: () => ['include'] },
+  {
+    pattern: /invalid (?:host|container)port: (\S+)/i,
+    path: ([port = ''], root) => findInServices(root, 'ports', (text) => text.split(/[:/-]/).includes(port)),
+  },
+  {
+    pattern: /env file (\S+) not found/,
+    path: ([path = ''], root) =>
+      findInServices(root, 'env_file', (text) => path === text || path.endsWith(`/${text.replace(/^\.\//, '')}`)) ??
+      findInServices(root, 'env_file', (text) => text.replace(/^\.\//, '') === path),
+  },
+  {
+    pattern: new RegExp(`(?:^|[\\s'"])(${ROOTS}(?:\\.[\\w-]+|\\[[\\w-]+\\])+)`),
+    path: ([path = '']) => parseKeyPath(path),
+  },
+  { pattern: new RegExp(`^(?:[^:]*: )?(${ROOTS}) must be `), path: ([key = '']) => [key] },
+];
+
+function parseKeyPath(path: string): Path {
+  return path
+    .split(/[.[\]]/)
+    .filter((key) => key !== '')
+    .map((key) => (/^\d+$/.test(key) ? Number(key) : key));
+}
+
+/** Finds the first matching value under `key` in any service. The key may hold a list or a single value. */
+function findInServices(root: unknown, key: string, matches: (text: string) => boolean): Path | null {
+  for (const [name, service] of Object.entries(asMap(asMap(root)['services']))) {
+    const value = asMap(service)[key];
+    const list = Array.isArray(value) ? value : [value];
+    const index = list.findIndex((item) => {
+      const texts = typeof item === 'object' && item !== null ? Object.values(item) : [item];
+      return texts.some((text) => (typeof text === 'string' || typeof text === 'number') && matches(String(text)));
+    });
+    if (index >= 0) return ['services', name, key, ...(Array.isArray(value) ? [index] : [])];
+  }
+  return null;
+}
+
+const asMap = (value: unknown): Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+
+function hasPath(value: unknown, [key, ...rest]: Path): boolean {
+  if (key === undefined) return true;
+  return Object.hasOwn(asMap(value), key) && hasPath(asMap(value)[key], rest);
+}
+
+/** Returns the path of the key that a Compose error refers to, or null if it is not in this file. */
+export function locateComposeError(message: string, { value }: Pick<Parsed, 'value'>): Path | null {
+  for (const { pattern, path } of ERROR_PATTERNS) {
+    const match = pattern.exec(message);
+    const keys = match && path(match.slice(1), value);
+    if (!keys) continue;
+    // If the key comes from an override or an extended file, fall back to its nearest parent, down to the service.
+    for (let length = keys.length; length > 0; length--) {
+      const part = keys.slice(0, length);
+      if (hasPath(value, part)) return length === keys.length || length >= 2 ? part : null;
+    }
+    return null;
+  }
+  return null;
+}
+
+/** Suggests a valid key for the unknown key in a Compose error. */
+export function suggestComposeKey(message: string): string | null {
+  const row = ERROR_PATTERNS[0];
+  const match = row?.pattern.exec(message);
+  const path = match && row?.path(match.slice(1), null);
+  if (!path) return null;
+  const extra = String(path.at(-1));
+  if (path.length === 1) return findClosestMatch(extra, ROOT_KEYS);
+  return path.length === 3 && path[0] === 'services' ? findClosestMatch(extra, SERVICE_KEYS) : null;
+}

@@ -1,0 +1,133 @@
+// Parses and validates a request file, and derives its ID and digest.
+
+import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
+import { parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/kinds/request.ts';
+import { didYouMean, formatNameList } from '../../spec/suggest.ts';
+import { checkText } from '../../spec/validate/check-document.ts';
+import { MAX_TEXT_BYTES, type Path, parseDocument } from '../../spec/yaml.ts';
+import { decodeUtf8, hashFileBytes } from '../policy/policy-file.ts';
+
+export interface RequestFile {
+  readonly id: string;
+  /** The hex SHA-256 of the file. Statements use it as their subject. */
+  readonly sha256: string;
+  readonly request: Request;
+  readonly expiresMs: number;
+  readonly notBeforeMs: number | null;
+}
+
+export interface RequestParseResult {
+  /** Null when there are errors. */
+  readonly file: RequestFile | null;
+  readonly diagnostics: readonly Diagnostic[];
+}
+
+export const requestPath = (id: string): string => `requests/${id}.yaml`;
+
+/** Returns the ID in a request file's path, or null for any other path. */
+export const parseRequestPath = (path: string): string | null =>
+  /^requests\/([a-z0-9][a-z0-9_-]{0,62})\.yaml$/.exec(path)?.[1] ?? null;
+
+/**
+ * Detects a file that looks like a request but is ignored because of its subdirectory, extension or name. The name may
+ * contain a line break.
+ */
+export const isMisnamedRequest = (path: string): boolean =>
+  /^requests\/.+\.(?:ya?ml|json)$/is.test(path) && parseRequestPath(path) === null;
+
+/** Never throws: errors are returned as diagnostics with file, line and column. */
+export function readRequest(path: string, bytes: Uint8Array): RequestParseResult {
+  const invalid = (
+    summary: string,
+    place: Diagnostic['place'],
+    overrides: Partial<Diagnostic> = {},
+  ): RequestParseResult => ({
+    file: null,
+    diagnostics: [{ severity: 'error', code: 'REQUEST_INVALID', summary, ...overrides, ...(place ? { place } : {}) }],
+  });
+  const filePlace = { file: path, line: 0, column: 0 };
+  const id = parseRequestPath(path);
+  if (id === null)
+    return invalid(`${path} is not a valid request path`, filePlace, { detail: 'expected requests/ID.yaml' });
+  if (bytes.length > MAX_TEXT_BYTES) return invalid(`${path} is larger than 1 MiB`, filePlace);
+  const text = decodeUtf8(bytes);
+  if (text === null) return invalid(`${path} is not UTF-8`, filePlace);
+
+  const { parsed, diagnostics } = parseDocument(path, text);
+  if (parsed === null) return { file: null, diagnostics };
+  const declaredKind = readKind(parsed.value);
+  const kind = REQUEST_KINDS.find((candidate) => candidate === declaredKind);
+  if (kind === undefined)
+    return invalid(
+      declaredKind === undefined ? '`kind` is missing' : `unknown request kind \`${declaredKind}\``,
+      parsed.place(['kind']),
+      {
+        detail: `expected one of ${formatNameList(REQUEST_KINDS)}`,
+        ...(declaredKind === undefined ? {} : didYouMean(declaredKind, REQUEST_KINDS)),
+      },
+    );
+  const checked = checkText<RequestKind>(kind, path, text);
+  const request: Request | null = checked.value;
+  if (request === null) return { file: null, diagnostics: checked.diagnostics };
+  const errors: Diagnostic[] = [];
+  const expiresMs = parseInstant(request.expires);
+  const notBeforeMs = request.notBefore === undefined ? null : parseInstant(request.notBefore);
+  const addError = (fieldPath: Path, summary: string, detail: string) =>
+    errors.push({ severity: 'error', code: 'REQUEST_INVALID', summary, detail, place: checked.place(fieldPath) });
+  if (expiresMs === null) addError(['expires'], '`expires` is not a valid date', `found ${request.expires}`);
+  if (request.notBefore !== undefined && notBeforeMs === null)
+    addError(['notBefore'], '`notBefore` is not a valid date', `found ${request.notBefore}`);
+  if (expiresMs !== null && notBeforeMs !== null && notBeforeMs >= expiresMs)
+    addError(['notBefore'], 'the request expires before it may run', 'expected `notBefore` before `expires`');
+  checkTargets(request, addError);
+  const allDiagnostics = sortDiagnostics([...checked.diagnostics, ...errors]);
+  if (expiresMs === null || hasErrors(allDiagnostics)) return { file: null, diagnostics: allDiagnostics };
+  return { file: { id, sha256: hashFileBytes(bytes), request, expiresMs, notBeforeMs }, diagnostics: allDiagnostics };
+}
+
+function readKind(value: unknown): string | undefined {
+  const kind = typeof value === 'object' && value !== null ? (value as { kind?: unknown }).kind : undefined;
+  return typeof kind === 'string' ? kind : undefined;
+}
+
+function checkTargets(request: Request, addError: (fieldPath: Path, summary: string, detail: string) => void): void {
+  switch (request.kind) {
+    case 'Clone':
+      if (request.target === request.stack)
+        addError(['target'], 'a stack cannot be cloned onto itself', '`target` must differ from `stack`');
+      return;
+    case 'Move':
+      if (request.target === undefined && request.node === undefined)
+        addError(['stack'], 'the move has no destination', 'expected `node`, `target` or both');
+      if (request.target === request.stack && request.node === undefined)
+        addError(['target'], 'a stack cannot be moved onto itself', '`target` must differ from `stack`');
+      return;
+    case 'Recover': {
+      const { stacks, rename = {}, ports = {} } = request;
+      const names = new Map<string, string>();
+      for (const [field, byStack] of Object.entries({ rename, ports }))
+        for (const from of Object.keys(byStack))
+          if (!stacks.includes(from))
+            addError(
+              [field, from],
+              `\`${from}\` is not listed in \`stacks\``,
+              `expected one of ${formatNameList(stacks)}`,
+            );
+      for (const stack of stacks) {
+        const name = Object.hasOwn(rename, stack) ? rename[stack]! : stack;
+        const other = names.get(name);
+        if (other !== undefined)
+          addError(
+            Object.hasOwn(rename, stack) ? ['rename', stack] : ['stacks'],
+            `two stacks would be named \`${name}\``,
+            `found ${other} and ${stack}`,
+          );
+        names.set(name, stack);
+      }
+      return;
+    }
+    case 'Restore':
+    case 'Purge':
+      return;
+  }
+}

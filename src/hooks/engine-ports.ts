@@ -1,0 +1,218 @@
+// Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
+import { Fault } from '../core/fault.ts';
+import type { HttpCall } from '../core/hook/job.ts';
+import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
+import type { Desired, DesiredService, Model } from '../core/state/desired.ts';
+import type { ObservedContainer } from '../core/state/observed.ts';
+import type { ContainerEngine } from '../ports/container-engine.ts';
+import type { HookPorts, HttpResponse } from '../ports/hooks.ts';
+import type { JobRunner } from '../ports/job-runner.ts';
+import { withReplicas } from './model-replicas.ts';
+
+export interface HookAdapters {
+  readonly engine: ContainerEngine;
+  readonly jobs: JobRunner;
+  http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
+}
+
+export interface HookStack {
+  /** The parent of this controller's project directories. */
+  readonly home: string;
+  /** The state of the services that run during the hook. In a pre phase, this is the previously deployed state. */
+  readonly desired: Desired;
+  /** Loads the Compose model. It is called only when a service container must be created. */
+  model(signal: AbortSignal): Promise<Model>;
+  /** Jobs always use the revision being deployed, so that a migration runs with the new version. */
+  readonly jobs: { readonly desired: Desired; model(signal: AbortSignal): Promise<Model> };
+  /** Returns whether the service runs once and exits, or null if that is unknown. */
+  isOneShot?(service: string): boolean | null;
+  /** Further valid service names, whose definitions are unavailable. */
+  readonly extraServices?: readonly string[];
+  /** Replaces the secret placeholders in the values with the secrets. */
+  resolveSecrets(values: Readonly<Record<string, string>>): Promise<Readonly<Record<string, string>>>;
+  backup?(reason: string, signal: AbortSignal): Promise<void>;
+}
+
+const EXEC_MARKER_VARIABLE = 'WINDLASS_HOOK';
+const ALIVE = new Set(['running', 'restarting', 'paused']);
+
+export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookPorts {
+  const { engine: runtime, jobs: oneShots } = adapters;
+  const { desired } = stack;
+
+  async function listContainers(service: string | null, signal: AbortSignal): Promise<readonly ObservedContainer[]> {
+    const { containers } = await runtime.observe({ inspect: 'known', signal });
+    return containers
+      .filter(
+        (container) => container.project === desired.project && !container.oneOff && container.state !== 'removing',
+      )
+      .filter((container) => service === null || container.service === service)
+      .sort((left, right) => left.number - right.number);
+  }
+
+  const filterAlive = (containers: readonly ObservedContainer[]) =>
+    containers.filter((container) => ALIVE.has(container.state));
+
+  async function findRunningContainer(service: string, signal: AbortSignal): Promise<ObservedContainer> {
+    const found = (await listContainers(service, signal)).find((container) => container.state === 'running');
+    if (!found) throw new Fault('HOOK_FAILED', `service ${service} has no running container`, { data: { service } });
+    return found;
+  }
+
+  async function stopSurplus(service: string, count: number, signal: AbortSignal): Promise<void> {
+    for (const container of filterAlive(await listContainers(service, signal)).slice(count)) {
+      signal.throwIfAborted();
+      if (container.state === 'paused') await runtime.unpause(container.id, signal);
+      // Do not abort this call. The engine would continue the stop and could kill a container that has since been
+      // restored.
+      await runtime.stop(container.id, new AbortController().signal);
+    }
+  }
+
+  /** Without this check, a misspelled service would look like one with no replicas. */
+  function assertServiceExists(service: string): void {
+    if ([desired, stack.jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service)))
+      return;
+    if (stack.extraServices?.includes(service)) return;
+    throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
+  }
+
+  /** Stops and starts existing containers to preserve their data. Compose creates only those that are missing. */
+  async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
+    assertServiceExists(service);
+    const existing = await listContainers(service, signal);
+    const missing = count - filterAlive(existing).length;
+    if (missing < 0) return stopSurplus(service, count, signal);
+    const idle = existing.filter((container) => container.state === 'exited' || container.state === 'created');
+    for (const container of idle.slice(0, Math.max(0, missing))) await runtime.start(container.id, signal);
+    if (missing <= idle.length) return;
+    const definition = desired.services.find((candidate) => candidate.name === service);
+    if (!definition) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
+    const model = await stack.model(signal);
+    await runtime.up({
+      project: desired.project,
+      projectDir: desired.projectDir,
+      model: count > definition.replicas ? withReplicas(model, service, count) : model,
+      services: [service],
+      forceRecreate: false,
+      signal,
+    });
+    // Compose creates the project's full replica count, which may exceed the count that the hook asked for.
+    await stopSurplus(service, count, signal);
+  }
+
+  return {
+    async replicas(service, signal) {
+      assertServiceExists(service);
+      return filterAlive(await listContainers(service, signal)).length;
+    },
+    scale,
+    async numbers(service, signal) {
+      return (await listContainers(service, signal)).map((container) => container.number);
+    },
+    async removeOthers(service, numbers, signal) {
+      for (const container of await listContainers(service, signal))
+        if (!ALIVE.has(container.state) && !numbers.includes(container.number))
+          await runtime.remove(container.id, signal);
+    },
+    async hasFinished(service, signal) {
+      const containers = await listContainers(service, signal);
+      const ended = containers.length > 0 && containers.every((container) => container.state === 'exited');
+      const isOneShot = stack.isOneShot?.(service) ?? null;
+      if (isOneShot !== null) return isOneShot && ended;
+      const definition = desired.services.find((candidate) => candidate.name === service);
+      return definition !== undefined && hasCompleted(definition, containers);
+    },
+    async unhealthy(services, signal) {
+      services?.forEach(assertServiceExists);
+      const containers = await listContainers(null, signal);
+      const filterByService = (name: string) => containers.filter((container) => container.service === name);
+      const isHealthy = (name: string) => {
+        const running = filterAlive(filterByService(name));
+        return (
+          running.length > 0 &&
+          running.every(
+            (container) =>
+              container.state === 'running' && (container.health === 'healthy' || container.health === 'none'),
+          )
+        );
+      };
+      if (services !== null) return services.filter((name) => !isHealthy(name));
+      return desired.services
+        .filter(
+          (candidate) =>
+            candidate.replicas > 0 &&
+            !isHealthy(candidate.name) &&
+            !hasCompleted(candidate, filterByService(candidate.name)),
+        )
+        .map((candidate) => candidate.name);
+    },
+
+    async startJob({ name, owner, job }, signal) {
+      const input = {
+        name,
+        owner,
+        home: stack.home,
+        desired: stack.jobs.desired,
+        model: await stack.jobs.model(signal),
+        service: job.service,
+        image: job.image,
+        entrypoint: job.entrypoint,
+        command: job.command,
+        user: job.user,
+        workingDir: job.workingDir,
+        environment: await stack.resolveSecrets(job.environment),
+        networks: job.networks,
+        volumes: stack.jobs.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
+        ttlMs: job.ttlMs,
+      };
+      try {
+        await oneShots.start(input, signal);
+      } catch (error) {
+        const image = error instanceof Fault && error.code === 'IMAGE_MISSING' ? error.data['image'] : undefined;
+        if (typeof image !== 'string') throw error;
+        await runtime.pull(image, signal);
+        await oneShots.start(input, signal);
+      }
+    },
+    watchJob: (name, onLine, signal) => oneShots.watch(name, onLine, signal),
+    findJob: (name, signal) => oneShots.find(name, signal),
+    killJob: (name, signal) => oneShots.kill(name, signal),
+    removeJob: (name, signal) => oneShots.remove(name, signal),
+
+    async exec({ service, command, user, environment, mark }, onLine, signal) {
+      const { id } = await findRunningContainer(service, signal);
+      const { exitCode, timedOut } = await runtime.exec(id, {
+        command,
+        ...(user === null ? {} : { user }),
+        environment: { ...(await stack.resolveSecrets(environment)), [EXEC_MARKER_VARIABLE]: mark },
+        signal,
+        onLine,
+      });
+      if (timedOut) signal.throwIfAborted();
+      return exitCode;
+    },
+    async endExec({ service, mark }, signal) {
+      for (const { id } of filterAlive(await listContainers(service, signal)))
+        await runtime.endMarked(id, `${EXEC_MARKER_VARIABLE}=${mark}`, signal);
+    },
+
+    async http(call, signal) {
+      const { url = call.url, body = '' } = await stack.resolveSecrets({ url: call.url, body: call.body ?? '' });
+      const headers = await stack.resolveSecrets(call.headers);
+      return adapters.http({ ...call, url, headers, body: call.body === null ? null : body }, signal);
+    },
+    backup(reason, signal) {
+      if (!stack.backup) throw new Fault('HOOK_FAILED', 'cannot run the backup action: backups are not configured');
+      return stack.backup(reason, signal);
+    },
+  };
+}
+
+/** A one-shot service that exited successfully counts as healthy. */
+function hasCompleted(service: DesiredService, containers: readonly ObservedContainer[]): boolean {
+  if (service.oneShot === false || service.hasHealthcheck) return false;
+  return (
+    containers.length > 0 && containers.every((container) => container.state === 'exited' && container.exitCode === 0)
+  );
+}

@@ -1,0 +1,427 @@
+// Lists, shows, verifies, prunes, exports and imports the archives of one store.
+import { type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
+import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { isTerminal } from '../../core/request/lifecycle.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import { GROUP_BACKUP_EXPIRY_MS, GROUP_BACKUP_PREFIX, type GroupBackupProgress } from '../backup/backup-group.ts';
+import { backupDurationKey, formatBackupRunMessage, type LastBackup, lastBackupKey } from '../backup/backup-record.ts';
+import { getBackupSettings } from '../backup/backup-settings.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { RequestOperation } from '../requests/request-operation.ts';
+import type { CloneRecord } from '../restore/clone/clone-record.ts';
+import { lastVerifiedKey, listActiveDrills } from '../restore/drill/drill-record.ts';
+import { listUnfinishedRestores, restorePin } from '../restore/restore-record.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { listReplicaStatuses, requireReplica } from './replicate.ts';
+import type { SyntheticCommit } from './synthetic-commit.ts';
+import {
+  clearVerification,
+  damagedKey,
+  getDamagedTime,
+  getLastDrillTime,
+  getLastVerifyTime,
+  markAffectedArchives,
+  markVerified,
+} from './verification-records.ts';
+
+/** The state key for the base64 public keys of other controllers that the operator trusts. */
+export const TRUSTED_KEYS = 'archive-keys';
+
+/** How many history entries are searched to find the stack of an unreadable archive. */
+const MAX_RUNS = 10_000;
+
+type Archive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
+
+export interface ListedArchive {
+  readonly listed: ArchiveStoreEntry;
+  /** When the archive last passed `backups verify`, or null if it never has. */
+  readonly readAtMs: number | null;
+  /** When the archive last passed a drill, or null if it never has. */
+  readonly verifiedAtMs: number | null;
+  /** When the archive was found damaged, or null if it is not marked as damaged. This is not tracked for replicas. */
+  readonly damagedAtMs: number | null;
+  /** How long the backup took, or null if that was not recorded. */
+  readonly durationMs: number | null;
+  /** The replicas that are known to have a copy. */
+  readonly replicas: readonly string[];
+  /** The stack that an unreadable archive belongs to, if the state records it. Null for readable archives. */
+  readonly wasOf: string | null;
+}
+
+export interface ArchiveRemoval {
+  readonly id: string;
+  /** A description of the archive, for display. */
+  readonly what: string;
+  /** The consequences of removing the archive. */
+  readonly warnings: readonly string[];
+}
+
+export class ArchiveCatalog {
+  readonly #deps: Dependencies;
+  readonly #archives: ArchiveBackend;
+
+  /** The single store that is listed, verified and pruned. It does not fall back to replicas. */
+  readonly #archiveStore: ArchiveStore;
+  readonly #isReplica: boolean;
+
+  /** Operates on the named replica, or on the primary store by default. */
+  constructor(deps: Dependencies, replica?: string) {
+    this.#deps = deps;
+    if (!deps.archives) throw new Fault('USAGE', 'no archive store is configured');
+    this.#isReplica = replica !== undefined;
+    this.#archives = deps.archives;
+    this.#archiveStore =
+      replica === undefined ? (deps.archives.own ?? deps.archives.store) : requireReplica(deps, replica).store;
+  }
+
+  /**
+   * Lists archives, newest first. Unreadable archives pass the `stack` filter, because they may belong to any stack.
+   */
+  async list(stack?: string): Promise<readonly ListedArchive[]> {
+    const entries = await this.#archiveStore.list();
+    const replicas = listReplicaStatuses(this.#deps);
+    const findStack = entries.some(({ kind }) => kind === 'damaged') ? this.#buildStackLookup(entries) : () => null;
+    return entries
+      .filter(
+        (entry) =>
+          stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && entry.stack === stack),
+      )
+      .map((listed) => ({
+        listed,
+        readAtMs: getLastVerifyTime(this.#deps, listed.id),
+        verifiedAtMs: getLastDrillTime(this.#deps, listed.id),
+        damagedAtMs: this.#isReplica ? null : getDamagedTime(this.#deps, listed.id),
+        durationMs: (this.#deps.store.value(backupDurationKey(listed.id)) as number | undefined) ?? null,
+        replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
+        wasOf: listed.kind === 'damaged' ? findStack(listed.id) : null,
+      }));
+  }
+
+  /** Finds an archive's stack without its manifest, using group archives, last-backup records and the run history. */
+  #buildStackLookup(entries: readonly ArchiveStoreEntry[]): (id: string) => string | null {
+    const { store } = this.#deps;
+    const known = new Map<string, string>();
+    for (const prefix of [lastVerifiedKey(''), lastBackupKey('')])
+      for (const [key, value] of store.values(prefix))
+        known.set((value as Pick<LastBackup, 'archive'>).archive, key.slice(prefix.length));
+    for (const entry of entries)
+      if (entry.kind === 'group') for (const { archive, stack } of entry.members) known.set(archive, stack);
+    const stackByRunMessage = new Map(
+      store
+        .runs({ outcome: 'succeeded', limit: MAX_RUNS })
+        .flatMap(({ operation, message, stack }) => (operation === 'backup' ? [[message, stack] as const] : [])),
+    );
+    return (id) => known.get(id) ?? stackByRunMessage.get(formatBackupRunMessage(id)) ?? null;
+  }
+
+  /**
+   * Expands an ID prefix. Throws ARCHIVE_MISSING if nothing matches, and USAGE if the prefix is invalid or ambiguous.
+   */
+  async find(prefix: string): Promise<string> {
+    if (!/^[0-9a-f]{8,64}$/.test(prefix))
+      throw new Fault('USAGE', `invalid archive ID ${prefix}: expected at least 8 hex digits`);
+    let found = (await this.#archiveStore.list()).filter((entry) => entry.id.startsWith(prefix));
+    // The archive may exist only in a replica.
+    for (const { store } of this.#isReplica ? [] : (this.#archives.replicas ?? []))
+      if (found.length === 0) found = (await store.list()).filter((entry) => entry.id.startsWith(prefix));
+    if (found.length > 1)
+      throw new Fault('USAGE', `archive ID ${prefix} matches ${found.length} archives; use more digits`);
+    const [entry] = found;
+    if (!entry) throw new Fault('ARCHIVE_MISSING', `archive ${prefix} not found`);
+    return entry.id;
+  }
+
+  /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
+  async show(id: string): Promise<{ readonly read: ParsedArchive | ParsedGroup; readonly signedBy: string }> {
+    const { bytes, signature } = await (this.#isReplica ? this.#archiveStore : this.#archives.store).manifest(id);
+    return { read: readManifest(bytes), signedBy: this.#archives.check(bytes, signature) };
+  }
+
+  /** Checks every digest and records the result. Throws if it cannot find out which archives share a damaged blob. */
+  async verify(id: string, signal: AbortSignal): Promise<ArchiveIntegrity> {
+    await this.show(id);
+    const verification = await this.#archiveStore.verify(id, signal);
+    // The stored result describes the primary copy only.
+    if (this.#isReplica) return verification;
+    const { store, clock } = this.#deps;
+    if (verification.wrong.length === 0)
+      for (const verifiedId of [id, ...(await this.#listGroupMembers(id))])
+        markVerified(store, verifiedId, clock.nowMs());
+    else await markAffectedArchives(store, this.#archiveStore, id, verification.wrong, clock.nowMs());
+    return verification;
+  }
+
+  /**
+   * Evaluates each stack's `keep` policy and, if `remove` is set, deletes the expired archives. Backups of undeclared
+   * stacks are kept. An error lists the archives that were already deleted.
+   */
+  async prune(
+    snapshot: FleetSnapshot,
+    stack: string | undefined,
+    remove: boolean,
+  ): Promise<readonly (RetentionDecision & { readonly stack: string })[]> {
+    const entries = await this.#archiveStore.list();
+    const pins = new Map<string, string>();
+    for (const entry of entries)
+      if (entry.kind === 'group')
+        for (const member of entry.members)
+          pins.set(
+            member.archive,
+            `group archive ${entry.id.slice(0, 12)} (delete it with \`windlass backups remove\`)`,
+          );
+    const pin = (found: ReadonlyMap<string, string>): void => {
+      for (const [id, reason] of found) pins.set(id, reason);
+    };
+    pin(await this.#findRequestedArchives(snapshot.revision.commit));
+    pin(await this.#findArchivesInUse());
+    const unreadable = entries.find((entry) => entry.kind === 'damaged');
+    // The unreadable manifest may be a group, perhaps from a newer version, that references any of the other archives.
+    if (unreadable)
+      for (const entry of entries)
+        if (!pins.has(entry.id)) pins.set(entry.id, `${unreadable.id.slice(0, 12)}, which cannot be read`);
+    const byStack = new Map<string, Archive[]>();
+    for (const entry of entries)
+      if (entry.kind === 'archive' && (stack === undefined || entry.stack === stack))
+        byStack.set(entry.stack, [...(byStack.get(entry.stack) ?? []), entry]);
+    const decisions: (RetentionDecision & { stack: string })[] = [];
+    for (const [name, archives] of byStack) {
+      const declared = snapshot.fleet.stacks.get(name);
+      for (const decision of decideRetention({
+        archives: archives.map((entry) => this.#toRetentionCandidate(entry)),
+        keep: (declared ? getBackupSettings(declared).keep : null) ?? null,
+        pins,
+        nowMs: this.#deps.clock.nowMs(),
+      }))
+        decisions.push({ ...decision, stack: name });
+    }
+    if (!remove) return decisions;
+    const removed: string[] = [];
+    try {
+      for (const [index, { id, stack: owner, isKept }] of decisions.entries()) {
+        if (isKept) continue;
+        // Check the pins again: an operation may have started to use this archive while others were being deleted.
+        const reason = (await this.#findArchivesInUse()).get(id) ?? (await this.#deleteUnlessReferenced(id));
+        if (reason === null) removed.push(id);
+        else decisions[index] = { id, stack: owner, isKept: true, why: [`pinned by ${reason}`] };
+      }
+      await this.#archiveStore.collect();
+    } catch (error) {
+      throw withRemovedArchives(removed, error);
+    }
+    return decisions;
+  }
+
+  /**
+   * Describes the removal of one archive regardless of `keep`, and performs it if `remove` is set. Removing a group
+   * keeps its members. Throws ARCHIVE_MISSING, or ARCHIVE_IN_USE while a request, stack, drill or group needs the
+   * archive.
+   */
+  async removeArchive(snapshot: FleetSnapshot, id: string, remove: boolean): Promise<ArchiveRemoval> {
+    const entries = await this.#archiveStore.list();
+    const listed = entries.find((entry) => entry.id === id);
+    if (!listed) throw new Fault('ARCHIVE_MISSING', `archive ${id} not found`, { data: { archive: id } });
+    const reason =
+      (await this.#findRequestedArchives(snapshot.revision.commit)).get(id) ??
+      (await this.#findArchivesInUse()).get(id);
+    const group = entries.find(
+      (entry) => entry.kind === 'group' && entry.members.some(({ archive }) => archive === id),
+    );
+    if (reason !== undefined || group)
+      throw new Fault(
+        'ARCHIVE_IN_USE',
+        `cannot remove archive ${id.slice(0, 12)}: it is in use (${reason ?? `the group archive ${group?.id.slice(0, 12)}`})`,
+        { data: { archive: id } },
+      );
+    const removal = { id, what: describeArchive(listed), warnings: this.#listRemovalWarnings(listed, entries) };
+    if (!remove) return removal;
+    await this.#deleteArchive(id);
+    // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
+    await this.#archiveStore.collect().catch((error: unknown) => {
+      if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
+    });
+    return removal;
+  }
+
+  /** Returns null after deleting the archive, or a description of what still references it. */
+  async #deleteUnlessReferenced(id: string): Promise<string | null> {
+    try {
+      await this.#deleteArchive(id);
+      return null;
+    } catch (error) {
+      if (!(error instanceof Fault && error.code === 'ARCHIVE_IN_USE')) throw error;
+      return 'a group archive created during the prune';
+    }
+  }
+
+  /** Deletes the archive and the state records about it. */
+  async #deleteArchive(id: string): Promise<void> {
+    await this.#archiveStore.remove(id);
+    if (this.#isReplica) return;
+    const { store } = this.#deps;
+    clearVerification(store, id);
+    store.deleteValue(damagedKey(id));
+    store.deleteValue(backupDurationKey(id));
+    for (const prefix of [lastBackupKey(''), lastVerifiedKey('')])
+      for (const [key, value] of store.values(prefix))
+        if ((value as Pick<LastBackup, 'archive'>).archive === id) store.deleteValue(key);
+  }
+
+  #listRemovalWarnings(listed: ArchiveStoreEntry, entries: readonly ArchiveStoreEntry[]): readonly string[] {
+    if (listed.kind === 'damaged')
+      return ['its manifest is unreadable, so its contents are unknown and it may be a group archive'];
+    if (listed.kind === 'group') return ["its member archives remain and become subject to each stack's `keep` policy"];
+    const { id, stack } = listed;
+    const backups = entries.filter(
+      (entry) => entry.kind === 'archive' && entry.stack === stack && entry.purpose === 'backup',
+    );
+    const remaining = backups.filter((entry) => entry.id !== id);
+    const isVerified = (entry: ArchiveStoreEntry): boolean =>
+      getLastVerifyTime(this.#deps, entry.id) !== null || getLastDrillTime(this.#deps, entry.id) !== null;
+    return [
+      ...(remaining.length === 0 ? [`this store has no other backup of ${stack}`] : []),
+      ...(remaining.length > 0 && backups[0]?.id === id ? [`it is the newest backup of ${stack}`] : []),
+      ...(isVerified(listed) && !remaining.some(isVerified) ? [`it is the only verified backup of ${stack}`] : []),
+    ];
+  }
+
+  exportTo(id: string, path: string, signal: AbortSignal): Promise<{ readonly sizeBytes: number }> {
+    return this.#archives.exportTo(id, path, signal);
+  }
+
+  /** `trust` is the public key of another controller. It stays trusted after a successful import. */
+  async importFrom(
+    path: string,
+    trust: string | undefined,
+    signal: AbortSignal,
+  ): ReturnType<ArchiveBackend['importFrom']> {
+    const result = await this.withTrustedKey(trust, (extraKeys) => this.#archives.importFrom(path, signal, extraKeys));
+    // The import rewrote and verified every blob.
+    for (const id of [result.id, ...result.archives]) this.#deps.store.deleteValue(damagedKey(id));
+    return result;
+  }
+
+  /** Runs `work` with another controller's key trusted. The key is saved only on success, in case it was a mistake. */
+  async withTrustedKey<T>(key: string | undefined, work: (extraKeys: readonly string[]) => Promise<T>): Promise<T> {
+    if (key === undefined) return await work([]);
+    if (!/^[A-Za-z0-9+/]{43}=$/.test(key)) throw new Fault('USAGE', 'invalid signing key: expected 32 bytes in base64');
+    const result = await work([key]);
+    this.#trustKey(key);
+    return result;
+  }
+
+  #trustKey(key: string): void {
+    const { store } = this.#deps;
+    const known = (store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? [];
+    store.putValue(TRUSTED_KEYS, [...new Set([...known, key])]);
+  }
+
+  #toRetentionCandidate({ id, madeAtMs, purpose }: Archive): RetentionCandidate {
+    return {
+      id,
+      madeAtMs,
+      purpose,
+      verifiedAtMs: getLastDrillTime(this.#deps, id),
+      readAtMs: getLastVerifyTime(this.#deps, id),
+      isDamaged: !this.#isReplica && getDamagedTime(this.#deps, id) !== null,
+    };
+  }
+
+  /** Maps each archive that a deployed stack or running operation needs to a description of that use. */
+  async #findArchivesInUse(): Promise<ReadonlyMap<string, string>> {
+    const { store } = this.#deps;
+    const needed = new Map<string, string>();
+    for (const [key, reason] of store.values('archive-pin/'))
+      needed.set(key.slice('archive-pin/'.length), String(reason));
+    // A pin stores only one reason and is released with it, so also check every other possible use of the archive.
+    for (const { archive, stack } of store.values('restored/').values() as Iterable<SyntheticCommit>)
+      needed.set(archive, restorePin(stack));
+    for (const { plan } of listUnfinishedRestores(this.#deps)) needed.set(plan.archive, restorePin(plan.target));
+    for (const { stack, archives } of listActiveDrills(store))
+      for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
+    for (const { id, archive, endedAtMs } of store.values('clone/').values() as Iterable<CloneRecord>)
+      if (endedAtMs === 0 && archive !== null && !this.#isRequestFinished(id)) needed.set(archive, `the request ${id}`);
+    for (const { group, sinceMs, archives } of store
+      .values(GROUP_BACKUP_PREFIX)
+      .values() as Iterable<GroupBackupProgress>)
+      if (this.#deps.clock.nowMs() - sinceMs < GROUP_BACKUP_EXPIRY_MS)
+        for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
+    // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
+    // start.
+    const intents = store.values(REQUEST_INTENT_PREFIX);
+    if (intents.size === 0) return needed;
+    const { listOperationArchives } = await import('../requests/request-operation.ts');
+    for (const [key, work] of intents) {
+      const id = key.slice(REQUEST_INTENT_PREFIX.length);
+      // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
+      if (this.#isRequestFinished(id)) continue;
+      for (const archive of listOperationArchives(work as RequestOperation)) needed.set(archive, `the request ${id}`);
+    }
+    return needed;
+  }
+
+  #isRequestFinished(id: string): boolean {
+    const state = this.#deps.trust?.ledger?.snapshot(id)?.state;
+    return state !== undefined && isTerminal(state);
+  }
+
+  /**
+   * Finds the archives that pending requests name. Throws if the requests are unreadable, since no removal is safe
+   * then.
+   */
+  async #findRequestedArchives(tip: string): Promise<ReadonlyMap<string, string>> {
+    const requested = new Map<string, string>();
+    if (!this.#deps.trust?.anchor) return requested;
+    const { loadTrustSnapshot } = await import('../trust/trust-snapshot.ts');
+    const { requests, ledger } = await loadTrustSnapshot(this.#deps, tip);
+    for (const { id, evaluation } of requests) {
+      const { request } = evaluation;
+      const state = ledger.snapshot(id)?.state;
+      if (request === null || !('archive' in request) || request.archive === undefined) continue;
+      if (state !== undefined && isTerminal(state)) continue;
+      requested.set(request.archive, `the request ${id}`);
+      const members = await this.#listGroupMembers(request.archive);
+      for (const member of members) requested.set(member, `the request ${id}`);
+    }
+    return requested;
+  }
+
+  /** Returns a group's member IDs, also if only a replica has the group. Read errors propagate. */
+  async #listGroupMembers(id: string): Promise<readonly string[]> {
+    try {
+      const parsed = readManifest(
+        (await (this.#isReplica ? this.#archiveStore : this.#archives.store).manifest(id)).bytes,
+      );
+      return parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
+    } catch (error) {
+      if (asFault(error, 'ARCHIVE_FAILED').code === 'ARCHIVE_MISSING') return [];
+      // Prune deletes nothing while a manifest is listed as damaged, so the members are safe.
+      if ((await this.#archiveStore.list()).some((entry) => entry.id === id && entry.kind === 'damaged')) return [];
+      throw error;
+    }
+  }
+}
+
+/** The prefix of `intentKey`. It is repeated here to avoid loading the request verification code. */
+export const REQUEST_INTENT_PREFIX = 'request-intent/';
+
+function describeArchive(listed: ArchiveStoreEntry): string {
+  if (listed.kind === 'damaged') return `an unreadable archive: ${listed.why}`;
+  const createdAt = new Date(listed.madeAtMs).toISOString();
+  return listed.kind === 'group'
+    ? `the archive of group ${listed.group}, created ${createdAt}, with ${listed.members.length} members`
+    : `the ${listed.purpose} archive of ${listed.stack}, created ${createdAt}`;
+}
+
+/** Adds the deleted archives to an error, so that the operator does not assume that they still exist. */
+function withRemovedArchives(removed: readonly string[], error: unknown): unknown {
+  if (removed.length === 0) return error;
+  const { code, message, data } = asFault(error, 'ARCHIVE_FAILED');
+  const names = removed.map((id) => id.slice(0, 12)).join(', ');
+  const summary = `removed ${removed.length === 1 ? 'archive' : 'archives'} ${names}`;
+  return new Fault(code, `${summary}, but a later step failed: ${message}`, {
+    data: { ...data, removed },
+    cause: error,
+  });
+}

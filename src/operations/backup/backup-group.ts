@@ -1,0 +1,74 @@
+// Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
+import { encodeGroup } from '../../core/archive/manifest.ts';
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../context.ts';
+import { backup } from './backup.ts';
+import type { BackupResult } from './backup-record.ts';
+
+export interface GroupBackupResult {
+  readonly archive: string;
+  readonly members: readonly (BackupResult & { readonly stack: string })[];
+}
+
+/**
+ * Each running group backup stores its finished members under this prefix. The record of a crashed run expires in a
+ * day.
+ */
+export const GROUP_BACKUP_PREFIX = 'grouping/';
+export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;
+export interface GroupBackupProgress {
+  readonly group: string;
+  readonly sinceMs: number;
+  readonly archives: readonly string[];
+}
+
+/**
+ * Throws NOT_FOUND if the group is unknown or a member is not deployed. A failure keeps the finished member archives.
+ */
+export async function backupGroup(
+  ctx: OperationContext,
+  group: string,
+  signal: AbortSignal,
+  note: (line: string) => void,
+): Promise<GroupBackupResult> {
+  const { deps } = ctx;
+  const { archives, source, clock, store, settings } = deps;
+  if (!archives) throw new Fault('USAGE', 'no archive store is configured');
+  const snapshot = await ctx.reader.read(await source.fetch(signal));
+  const stacks = snapshot.fleet.layers.flat().filter((name) => snapshot.fleet.stacks.get(name)?.group === group);
+  if (stacks.length === 0) throw new Fault('NOT_FOUND', `group ${group} not found in the fleet`);
+  const missing = stacks.find((name) => store.applied(name) === null);
+  if (missing !== undefined) throw new Fault('NOT_FOUND', `stack ${missing} of group ${group} is not deployed`);
+  const members: (BackupResult & { stack: string })[] = [];
+  const sinceMs = clock.nowMs();
+  for (const [otherKey, other] of store.values(GROUP_BACKUP_PREFIX) as Iterable<[string, GroupBackupProgress]>)
+    if (sinceMs - other.sinceMs >= GROUP_BACKUP_EXPIRY_MS) store.deleteValue(otherKey);
+  // Use one key per run, so that a concurrent backup of the same group cannot delete this run's record.
+  const key = `${GROUP_BACKUP_PREFIX}${clock.id()}`;
+  try {
+    for (const stack of stacks) {
+      members.push({ stack, ...(await backup(ctx, stack, { signal, note: (line) => note(`${stack}: ${line}`) })) });
+      // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
+      const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
+      store.putValue(key, progress);
+    }
+    const { bytes } = encodeGroup({
+      format: 'windlass-group',
+      version: 1,
+      madeAtMs: clock.nowMs(),
+      group,
+      members: members.map(({ stack, archive }) => ({ stack, archive })),
+      edges: stacks.flatMap((consumer) =>
+        Object.entries(snapshot.fleet.stacks.get(consumer)?.integrate ?? {}).map(([plug, provider]) => ({
+          consumer,
+          plug,
+          provider,
+        })),
+      ),
+      windlass: settings.version,
+    });
+    return { archive: await archives.store.putManifest(bytes, archives.sign(bytes)), members };
+  } finally {
+    store.deleteValue(key);
+  }
+}

@@ -1,0 +1,53 @@
+// Resolves the backup settings of a stack from its Stack document and its app.
+import { Fault } from '../../core/fault.ts';
+import { type BackupConfig, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { OperationContext } from '../context.ts';
+import { loadBackupSpec } from '../hooks/backup-spec.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
+
+/**
+ * Uses the current `backup:` settings from git even if the stack runs an older or synthetic commit, because they do not
+ * affect the containers. Falls back to the deployed settings if the stack is undeclared or invalid.
+ */
+export async function resolveBackupSettings(
+  ctx: OperationContext,
+  deployed: LoadedStack,
+  isCold = false,
+): Promise<BackupConfig> {
+  const mergeSettings = (stack: LoadedStack): BackupConfig => {
+    const {
+      quiesce: _quiesce,
+      volumes: _volumes,
+      exclude: _exclude,
+      ...rest
+    } = mergeBackupSettings(loadBackupSpec(stack), stack.backup);
+    // The app's data selection must match the jobs of the deployed version. The stack's own excludes also apply to a
+    // cold backup, because they may cover files that cannot be archived.
+    const {
+      quiesce = {},
+      volumes = {},
+      exclude = {},
+    } = mergeBackupSettings(isCold ? null : loadBackupSpec(deployed), stack.backup);
+    return isCold ? { ...rest, exclude } : { ...rest, quiesce, volumes, exclude };
+  };
+  try {
+    const declared = (await readCurrentFleet(ctx))?.fleet.stacks.get(deployed.name);
+    if (declared) return mergeSettings(declared);
+  } catch (error) {
+    if (!(error instanceof Fault || error instanceof InvalidStack)) throw error;
+  }
+  return mergeSettings(deployed);
+}
+
+const settingsCache = new WeakMap<LoadedStack, BackupConfig>();
+
+/** Merges the stack's backup settings over those of its app. Throws InvalidStack. */
+export function getBackupSettings(stack: LoadedStack): BackupConfig {
+  const cached = settingsCache.get(stack);
+  if (cached) return cached;
+  const found = mergeBackupSettings(loadBackupSpec(stack), stack.backup);
+  settingsCache.set(stack, found);
+  return found;
+}

@@ -1,0 +1,299 @@
+// Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
+
+import { encodeManifest } from '../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { selectOperationPhases } from '../../core/hook/select-phases.ts';
+import { listExcludedPaths } from '../../core/spec/backup-selection.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { BlobRepository } from '../../ports/blob-repository.ts';
+import { findSealedIn, sealHostFiles } from '../archive/sealed-files.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { loadBackupSpec } from '../hooks/backup-spec.ts';
+import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { withHooks } from '../hooks/run-phase.ts';
+import { acquireLeases } from '../leases.ts';
+import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
+import {
+  type BackupResult,
+  backupDurationKey,
+  formatBackupRunMessage,
+  type LastBackup,
+  lastBackupKey,
+} from './backup-record.ts';
+import { resolveBackupSettings } from './backup-settings.ts';
+import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
+import { buildManifest } from './build-manifest.ts';
+import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
+
+export interface BackupOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  readonly purpose?: 'backup' | 'safety';
+  readonly trigger?: string;
+  /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
+  readonly isNested?: boolean;
+  /**
+   * The ID of the move that needs this backup. The whole stack is stopped and stays stopped. The move runs the
+   * post-backup hooks if it restarts the stack.
+   */
+  readonly move?: string;
+}
+
+/** Marks the post-backup phases as completed, so that they are skipped. */
+const SKIP_POST_BACKUP = {
+  has: (phase: string) => selectOperationPhases('backup').after.some((postPhase) => postPhase === phase),
+  add() {},
+};
+
+/** Implements the `backup` hook action. It uses the lease of the enclosing operation and fires no further hooks. */
+export const createBackupAction =
+  (ctx: OperationContext) =>
+  async (stack: string, signal: AbortSignal): Promise<void> => {
+    await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
+  };
+
+/** Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. */
+export async function backup(ctx: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
+  const { deps } = ctx;
+  const applied = deps.store.applied(stack);
+  if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
+  const leases = options.isNested ? null : acquireLeases(deps, [stack], undefined, { exclusive: true });
+  try {
+    const move = getActiveMove(ctx, stack);
+    if (move !== null && move !== options.move)
+      throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
+    return await runBackup(ctx, applied, options);
+  } finally {
+    leases?.release();
+  }
+}
+
+async function runBackup(ctx: OperationContext, applied: Applied, options: BackupOptions): Promise<BackupResult> {
+  const { deps } = ctx;
+  const { store, clock } = deps;
+  const { signal, purpose = 'backup' } = options;
+  const { stack } = applied;
+  const hooks: HookRecord[] = [];
+  const run: RunRecord = {
+    id: clock.id(),
+    stack,
+    operation: 'backup',
+    trigger: options.trigger ?? 'cli',
+    revision: applied.revision,
+    digest: applied.desired.digest,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    outcome: 'running',
+    message: '',
+    changes: [],
+  };
+  const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
+    store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
+  try {
+    store.putRun(run);
+    if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
+    await unquiesceStack(ctx, stack, signal, options.move);
+    const subject = await loadDeployedSubject(ctx, applied, signal);
+    // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
+    if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
+    const work = (isCold = options.move !== undefined) => writeArchive(ctx, subject, isCold, options);
+    const result = options.isNested
+      ? await work(!(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
+      : await withHooks(
+          ctx,
+          { ...subject, runningRevision: 'this' },
+          'backup',
+          {
+            ...options,
+            attempt: run.startedAtMs,
+            ended: (hook) => void hooks.push(hook),
+            ...(options.move === undefined ? {} : { completed: SKIP_POST_BACKUP }),
+          },
+          work,
+        );
+    // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
+    if (purpose === 'backup') {
+      const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - run.startedAtMs };
+      store.putValue(lastBackupKey(stack), last);
+    }
+    store.putValue(backupDurationKey(result.archive), clock.nowMs() - run.startedAtMs);
+    finishRun('succeeded', formatBackupRunMessage(result.archive));
+    return result;
+  } catch (error) {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    finishRun(signal.aborted ? 'cancelled' : 'failed', fault.message);
+    throw fault;
+  }
+}
+
+/**
+ * Runs the `dump` jobs for a backup without hooks, which would otherwise archive a stale dump. Returns false if there
+ * is no fresh dump, because hooks create it or because the jobs failed. A broken database must not block the restore or
+ * deploy that would repair it.
+ */
+async function refreshDumps(
+  ctx: OperationContext,
+  subject: HookSubject,
+  options: BackupOptions,
+  onHookEnd: (hook: HookRecord) => void,
+): Promise<boolean> {
+  const { dump = [], restore = [] } = loadBackupSpec(subject.stack) ?? {};
+  if (dump.length === 0) return restore.length === 0 && (subject.stack.hooks['pre_backup'] ?? []).length === 0;
+  const withoutHooks = { ...subject, stack: { ...subject.stack, hooks: {} } };
+  try {
+    await withHooks(
+      ctx,
+      withoutHooks,
+      'backup',
+      { ...options, attempt: ctx.deps.clock.nowMs(), ended: onHookEnd },
+      async () => {},
+    );
+    return true;
+  } catch (error) {
+    if (options.signal.aborted || !(error instanceof Fault)) throw error;
+    options.note?.(`the dump failed (${error.message}); stopping the services and archiving all volumes instead`);
+    return false;
+  }
+}
+
+/** A cold backup (`isCold`) archives all volumes and ignores the selection in the app's backup.yaml. */
+async function writeArchive(
+  ctx: OperationContext,
+  subject: HookSubject,
+  isCold: boolean,
+  { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
+): Promise<BackupResult> {
+  const { deps } = ctx;
+  const { archives, payloads, clock } = deps;
+  if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
+  const { stack, resolved } = subject;
+  const { desired } = resolved;
+  // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
+  const appBackup = isCold ? null : loadBackupSpec(stack);
+  const settings = await resolveBackupSettings(ctx, stack, isCold);
+  const hostFiles = await sealHostFiles(deps, subject, signal);
+  const sealed = new Map(hostFiles.map((file) => [file.path, file]));
+  const { captured, notCaptured, unmovable } = await findBackupSources(
+    ctx,
+    subject,
+    settings,
+    hostFiles,
+    purpose === 'safety',
+    signal,
+  );
+  if (move !== undefined && unmovable.length > 0)
+    throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
+      data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
+    });
+  for (const omission of notCaptured) note(`not backed up: ${omission}`);
+  const inRestic = selectResticSources(settings, captured);
+  // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
+  const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
+  const quiesceModes = move === undefined ? chooseQuiesceModes(subject, settings, captured) : planFullStop(desired);
+  const records: PayloadRecord[] = [];
+  const writtenDigests: string[] = [];
+  try {
+    try {
+      await quiesceStack(ctx, stack.name, desired.project, quiesceModes, signal, move);
+      for (const { source, location: holder, name } of captured) {
+        const { kind } = holder;
+        const exclude = [...listExcludedPaths(settings, holder)];
+        for (const [path, file] of source.kind === 'folder' ? findSealedIn(hostFiles, holder.name, source.path) : []) {
+          exclude.push(path.replace(/[\\*?[\]]/g, '\\$&'));
+          sealed.set(`${holder.name}/${path}`, file);
+        }
+        note(`reading ${kind} ${holder.name}`);
+        const onStall = (detail: string): void => {
+          note(`${detail}; quiesced services stay down until the read ends`);
+          emitStallWarning(deps, stack.name, detail);
+        };
+        if (repository && inRestic.has(source)) {
+          const reading = payloads.read(source, { signal, exclude, plain: true, onStall });
+          const stored = await repository.put(reading.stream, { stack: stack.name, signal });
+          records.push({ kind, name, format: 'tar', ...stored, ...(await reading.done) });
+          continue;
+        }
+        const reading = payloads.read(source, { signal, exclude, onStall });
+        const blob = await archives.store.putBlob(reading.stream, signal);
+        writtenDigests.push(blob.digest);
+        records.push({ kind, name, format: 'tar+zstd', blob, ...(await reading.done) });
+      }
+    } finally {
+      // Use a fresh signal: the services must be restarted even if the backup was cancelled.
+      if (move === undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal);
+    }
+    const put = async (bytes: Uint8Array) => {
+      const blob = await archives.store.putBlob(toStream(bytes), signal);
+      writtenDigests.push(blob.digest);
+      return blob;
+    };
+    const manifest = await buildManifest(ctx, subject, appBackup, {
+      purpose,
+      records,
+      notCaptured,
+      quiesceModes,
+      sealed,
+      put,
+    });
+    for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
+      note(`volume ${key} is stored outside Docker: this archive can only be restored under another stack name`);
+    const { bytes } = encodeManifest(manifest);
+    const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
+    note(`archive ${archive}`);
+    const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
+    const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
+    deps.store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: stack.name,
+      level: 'info',
+      reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
+      message: `archive ${archive}`,
+      revision: subject.snapshot.revision.commit,
+    });
+    return { archive, sizeBytes, payloads: records.length };
+  } catch (error) {
+    // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
+    // quiesced.
+    if (move !== undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal, move).catch(() => {});
+    await archives.store.release(writtenDigests).catch(() => {});
+    throw error;
+  } finally {
+    repository?.close();
+  }
+}
+
+/** Emits an event, because services may be down during the stall and a scheduled backup has no progress output. */
+function emitStallWarning({ store, clock, redact }: Dependencies, stack: string, detail: string): void {
+  const message = redact(`backup of ${stack}: ${detail}`);
+  try {
+    store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
+  } catch {
+    // The warning is best effort. If the stall continues, the backup fails with its own error.
+  }
+}
+
+/** Throws REPOSITORY_REFUSED if no restic repository is configured. */
+function requireRepository({ repository }: ArchiveBackend): BlobRepository {
+  if (repository) return repository;
+  throw new Fault(
+    'REPOSITORY_REFUSED',
+    'the stack backs up to restic, but no repository is configured: set `archives.restic` in windlass.yaml',
+  );
+}
+
+/** Opens and closes the restic repository to detect errors early. Waits if the repository is locked. */
+async function probeRepository(ctx: OperationContext, stack: LoadedStack, signal: AbortSignal): Promise<void> {
+  const { archives } = ctx.deps;
+  if (!archives || ((await resolveBackupSettings(ctx, stack)).restic ?? []).length === 0) return;
+  (await requireRepository(archives).open(signal)).close();
+}
+
+async function* toStream(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}

@@ -1,0 +1,242 @@
+// Builds a backup's manifest and stores the project files and encrypted secrets that it references.
+import type { FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
+import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { Fault } from '../../core/fault.ts';
+import type { App } from '../../core/spec/kinds/app.ts';
+import type { Backup, Quiesce } from '../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
+import { chooseBootMode } from '../../core/spec/restore-boot.ts';
+import { resolveVarValue } from '../../core/spec/validate/app-vars.ts';
+import { parseDocument } from '../../core/spec/yaml.ts';
+import { pinLayout } from '../archive/pinned-layout.ts';
+import type { SealedFile } from '../archive/sealed-files.ts';
+import { getSyntheticCommit } from '../archive/synthetic-commit.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { HookSubject } from '../hooks/load-revision.ts';
+import { withoutOmittedFiles } from '../resolve/paths.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+
+const MAX_FILE_BYTES = 50 * 1024 * 1024;
+
+export async function buildManifest(
+  ctx: OperationContext,
+  subject: HookSubject,
+  appBackup: Backup | null,
+  contents: {
+    readonly purpose: 'backup' | 'safety';
+    readonly records: readonly PayloadRecord[];
+    readonly notCaptured: readonly string[];
+    readonly quiesceModes: ReadonlyMap<string, Quiesce>;
+    readonly sealed: ReadonlyMap<string, SealedFile>;
+    readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
+  },
+): Promise<Manifest> {
+  const { deps } = ctx;
+  const { source, clock, settings, payloads } = deps;
+  const { stack, snapshot, resolved } = subject;
+  const { desired } = resolved;
+  const { put, records } = contents;
+  const storeFile = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
+    path,
+    mode: mode as FileRecord['mode'],
+    blob: await put(bytes),
+  });
+  const files: FileRecord[] = [];
+  for (const { path, mode, oid } of withoutOmittedFiles(stack, desired).files) {
+    if (path.startsWith(SEALED_PREFIX))
+      throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
+    // A restore regenerates the Stack document, so a copy in stacks/ would declare the stack twice.
+    const isDocument =
+      path === stack.place.file &&
+      /^stacks\/[^/]+$/.test(path) &&
+      stack.layout.kind === 'compose' &&
+      !stack.layout.files.includes(path);
+    if (mode !== '160000' && !isDocument && !contents.sealed.has(path))
+      files.push(await storeFile(path, mode, await source.blob(oid, MAX_FILE_BYTES)));
+  }
+  for (const [path, { mode, ciphertext }] of contents.sealed)
+    files.push(await storeFile(SEALED_PREFIX + path, mode, ciphertext));
+  const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
+  const info = await deps.engine.info();
+  const index = await ctx.observer.observe('known');
+  const volumes: Manifest['volumes'][number][] = [];
+  for (const volume of desired.volumes) {
+    const inspected = await payloads!.inspectVolume(volume.name, new AbortController().signal);
+    volumes.push({
+      key: volume.key,
+      name: volume.name,
+      external: volume.external,
+      driver: inspected?.driver ?? 'local',
+      driverOpts: { ...inspected?.driverOpts },
+      labels: { ...inspected?.labels },
+      payload: records.some((record) => record.kind === 'volume' && record.name === volume.key) ? volume.key : null,
+    });
+  }
+  const minted = findMintExpressions(deps, snapshot, stack);
+  const requested = getSyntheticCommit(deps.store, snapshot.revision.commit)?.ports;
+  const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
+  return {
+    format: 'windlass-archive',
+    version: requested ? 3 : records.some((record) => record.format === 'tar') ? 2 : 1,
+    madeAtMs: clock.nowMs(),
+    stack: stack.name,
+    payloads: [...records],
+    purpose: contents.purpose,
+    project: desired.project,
+    group: stack.group,
+    node: stack.node,
+    runtime: stack.runtime,
+    revision: { source: snapshot.revision.source, ref: snapshot.revision.ref, commit: snapshot.revision.commit },
+    spec: pinLayout(withMintExpressions(await readStackDocument(deps, snapshot, stack), minted), stack, usesHost),
+    layout:
+      stack.layout.kind === 'app'
+        ? { kind: 'app' }
+        : {
+            kind: 'compose',
+            directory: stack.layout.directory,
+            files: [...stack.layout.files],
+            profiles: [...stack.layout.profiles],
+          },
+    app: await archiveApp(deps, snapshot, stack, storeFile),
+    vars: Object.fromEntries(
+      Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
+    ),
+    ports: copyPorts(stack.ports),
+    ...(requested ? { requestedPorts: copyPorts(requested) } : {}),
+    replicas: { ...stack.replicas },
+    integrate: Object.fromEntries(
+      Object.entries(stack.integrate).map(([plug, provider]) => {
+        const layout = snapshot.fleet.stacks.get(provider)?.layout;
+        return [plug, { provider, app: layout?.kind === 'app' ? layout.app.name : null }];
+      }),
+    ),
+    files,
+    images: desired.services.map((service) => {
+      const image = findObservedImage(index, service.image);
+      return {
+        service: service.name,
+        reference: service.image,
+        digest: image?.digests[0] ?? null,
+        imageId: image?.id ?? null,
+      };
+    }),
+    volumes,
+    owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
+    vault: await sealVaultValues(deps, subject, put),
+    boot,
+    restoreJobs: [...(appBackup?.restore ?? [])],
+    quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
+    notCaptured: [...contents.notCaptured, ...records.flatMap((record) => record.notCaptured)],
+    engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
+    windlass: settings.version,
+  };
+}
+
+const copyPorts = (ports: LoadedStack['ports']): Manifest['ports'] =>
+  Object.fromEntries(Object.entries(ports).map(([service, list]) => [service, [...list]]));
+
+/** Returns the Stack document from the commit, or an empty object if the stack has none. */
+async function readStackDocument(
+  deps: Dependencies,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): Promise<Record<string, unknown>> {
+  const { file } = stack.place;
+  const entry = snapshot.listing.entries.find((candidate) => candidate.path === file);
+  if (!entry || !/(^|\/)(stack\.ya?ml|stacks\/[^/]+\.ya?ml)$/.test(file)) return {};
+  const text = Buffer.from(await deps.source.blob(entry.oid, MAX_FILE_BYTES)).toString('utf8');
+  const value = parseDocument(file, text).parsed?.value;
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+}
+
+/**
+ * A restored stack refers to the vault values that its original generated. Returns the original `@secret` expression of
+ * each such variable, so that a clone can generate new values.
+ */
+function findMintExpressions(
+  { store }: Dependencies,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): ReadonlyMap<string, string> {
+  const expressions = new Map<string, string>();
+  const synthetic = getSyntheticCommit(store, snapshot.revision.commit);
+  if (synthetic === null) return expressions;
+  const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<App>).vars ?? {}) : {};
+  for (const [name, value] of Object.entries(stack.vars)) {
+    if (value !== `ref+vault://stack/${stack.name}/${name}`) continue;
+    const variable = declared[name];
+    const expression = synthetic.minted?.[name] ?? (variable && resolveVarValue(variable, null));
+    if (typeof expression === 'string' && parseMint(expression) !== null) expressions.set(name, expression);
+  }
+  return expressions;
+}
+
+function withMintExpressions(
+  document: Record<string, unknown>,
+  minted: ReadonlyMap<string, string>,
+): Record<string, unknown> {
+  if (minted.size === 0) return document;
+  return { ...document, vars: { ...(document['vars'] as Record<string, unknown>), ...Object.fromEntries(minted) } };
+}
+
+async function archiveApp(
+  deps: Dependencies,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+  storeFile: (path: string, mode: string, bytes: Uint8Array) => Promise<FileRecord>,
+): Promise<Manifest['app']> {
+  if (stack.layout.kind !== 'app') return null;
+  const { app } = stack.layout;
+  const source: FileRecord[] = [];
+  if (app.origin === 'bundled') {
+    for (const [path, text] of Object.entries(deps.settings.bundled))
+      if (path.startsWith(`${app.name}/`)) source.push(await storeFile(`apps/${path}`, '100644', Buffer.from(text)));
+  } else
+    for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
+      if (!isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000')
+        source.push(await storeFile(path, mode, await deps.source.blob(oid, MAX_FILE_BYTES)));
+  return {
+    name: app.name,
+    version: app.version,
+    catalog: { origin: app.origin, directory: app.directory },
+    source,
+  };
+}
+
+/** The manifest records only a secret's vault location, never its value or a hash of it. */
+function toManifestVar(stack: LoadedStack, name: string, value: unknown): ManifestVar {
+  if (typeof value !== 'string') return { kind: 'plain', value };
+  const mint = parseMint(value);
+  if (mint && !('error' in mint)) return { kind: 'secret', scope: `stack/${stack.name}`, key: name };
+  const ref = parseRef(value);
+  if (!ref || !isSecretScheme(ref.scheme)) return { kind: 'plain', value };
+  return { kind: 'ref', ref: value };
+}
+
+/** Encrypts the vault values that the stack reads, for the controller and the configured recipients. */
+async function sealVaultValues(
+  deps: Dependencies,
+  { stack, resolved }: HookSubject,
+  put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>,
+): Promise<Manifest['vault']> {
+  const { vault, envelope, archives } = deps;
+  const ownSecrets = resolved.secrets.filter((secret) => secret.scheme === 'vault' && secret.stack === stack.name);
+  const values: { scope: string; key: string; value: string }[] = [];
+  for (const { key, scopes } of ownSecrets)
+    for (const scope of scopes) {
+      const value = (await vault?.find(key, [scope])) ?? null;
+      if (value === null) continue;
+      values.push({ scope, key, value });
+      break;
+    }
+  if (values.length === 0) return { keys: [], sealed: null, recipients: [] };
+  if (!envelope)
+    throw new Fault('USAGE', "cannot encrypt the stack's secrets for the archive: no age identity is available");
+  const recipients = [...new Set([await envelope.recipient(), ...(archives?.recipients ?? [])])].sort();
+  const sealed = await put(Buffer.from(await envelope.seal(recipients, JSON.stringify(values))));
+  return { keys: values.map(({ scope, key }) => ({ scope, key })), sealed, recipients };
+}

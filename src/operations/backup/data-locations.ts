@@ -1,0 +1,138 @@
+// Lists the volumes and mounted project folders that hold a stack's data, and checks the backup globs against them.
+
+import { isAbsolute, join, relative } from 'node:path';
+import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
+import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
+import {
+  type BackupDataSource,
+  findUnmatchedGlobs,
+  formatSourceGlob,
+  type UnmatchedGlob,
+} from '../../core/spec/backup-selection.ts';
+import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
+import { checkBackupReferences, hasFixedVolumes, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
+import { parseDocument } from '../../core/spec/yaml.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getProjectDir, getTreeDir } from '../resolve/paths.ts';
+import type { Resolved } from '../resolve/resolver.ts';
+import { stripGenerationPrefix } from '../restore/data-generations.ts';
+import { getDecryptedDir } from '../sops/plaintext.ts';
+import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
+
+export interface MountedFolder {
+  readonly location: Extract<BackupDataSource, { readonly kind: 'bind' }>;
+  /**
+   * The mounted path relative to the stack's tree. Unlike the name that globs match, it includes the generation prefix.
+   */
+  readonly path: string;
+  readonly services: readonly string[];
+  /** True if the mount is a single file tracked in git. */
+  readonly isTracked: boolean;
+  /** Set if `path` is below this overlay directory instead of the tree. */
+  readonly overlay?: string;
+}
+
+export const describeAnonymousVolume = (service: string, target: string): string =>
+  `the anonymous volume at ${target} of ${service}`;
+
+/** `text` is the Compose model. The result also describes the mounts that cannot be backed up. */
+export function listDataMounts(
+  stateDir: string,
+  stack: LoadedStack,
+  text: string,
+  overlay?: Desired['overlay'],
+): { readonly folders: readonly MountedFolder[]; readonly unsupported: readonly string[] } {
+  const tree = getTreeDir(stateDir, stack.name);
+  const unsupported: string[] = [];
+  const users = new Map<string, string[]>();
+  for (const { service, type, source, target } of listDeclaredMounts(text)) {
+    if (type === 'volume' && source === '') unsupported.push(describeAnonymousVolume(service, target));
+    if (type !== 'bind' || source.startsWith(`${getDecryptedDir(stateDir, stack.name)}/`)) continue;
+    const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
+    const path = inOverlay ?? relative(tree, source);
+    if (inOverlay === undefined && (path === '' || path.startsWith('..') || isAbsolute(path)))
+      unsupported.push(`${source}, mounted by ${service}, is outside the project`);
+    else users.set(path, [...(users.get(path) ?? []), service]);
+  }
+  const folder = getProjectDir(stateDir, stack);
+  const folders = [...users].map(([path, services]): MountedFolder => {
+    const name = stripGenerationPrefix(path);
+    return {
+      location: { kind: 'bind', name, written: relative(folder, `${tree}/${name}`) },
+      path,
+      services,
+      ...(overlay?.paths.includes(path) ? { overlay: overlay.directory } : {}),
+      isTracked: stack.files.some((file) => file.path === path),
+    };
+  });
+  return { folders, unsupported };
+}
+
+export const listDataLocations = (
+  { volumes }: Desired,
+  folders: readonly MountedFolder[],
+): readonly BackupDataSource[] => [
+  ...volumes.map(({ key }) => ({ kind: 'volume' as const, name: key })),
+  ...folders.map(({ location: holder }) => holder),
+];
+
+const formatSettingKey = ({ path }: UnmatchedGlob): string =>
+  path[0] === 'volumes' ? path.slice(0, 2).join('.') : String(path[0]);
+export const describeUnmatchedGlob = (unmatched: UnmatchedGlob): string =>
+  `\`${unmatched.glob}\` in \`${formatSettingKey(unmatched)}\` matches no volume or mounted folder`;
+
+/** Validates the backup globs of a resolved stack and its app. These diagnostics block neither deploys nor restores. */
+export async function validateBackupGlobs(
+  { source, settings }: Pick<Dependencies, 'source' | 'settings'>,
+  stack: LoadedStack,
+  snapshot: FleetSnapshot,
+  resolved: Resolved,
+): Promise<readonly Diagnostic[]> {
+  const appBackup = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
+  const stackBackup = stack.backup;
+  if (!appBackup && !stackBackup) return [];
+  const { folders } = listDataMounts(settings.stateDir, stack, await resolved.modelText(), resolved.desired.overlay);
+  const locations = listDataLocations(resolved.desired, folders);
+  const names = [...new Set(locations.map(formatSourceGlob))].sort();
+  const toDiagnostic = (unmatched: UnmatchedGlob, place: Place): Diagnostic => ({
+    severity: 'error',
+    code: 'SPEC_INVALID',
+    summary: describeUnmatchedGlob(unmatched),
+    detail:
+      names.length === 0
+        ? 'the stack has no volumes or mounted folders'
+        : `expected one of ${formatNameList(names)}, or a glob that matches one`,
+    ...didYouMean(unmatched.glob, names),
+    place,
+    stack: stack.name,
+  });
+  const entry = stackBackup && snapshot.listing.entries.find(({ path }) => path === stack.place.file);
+  const text = entry ? Buffer.from(await source.blob(entry.oid, MAX_SPEC_BYTES)).toString('utf8') : '';
+  const { parsed } = parseDocument(stack.place.file, text);
+  const locate = (path: UnmatchedGlob['path'], part?: 'key' | 'value'): Place =>
+    (stackBackup && String(path[0]) in stackBackup
+      ? parsed?.place(['backup', ...path], part)
+      : appBackup?.place(path, part)) ?? stack.place;
+  const services = resolved.desired.services.map(({ name }) => name);
+  const fixedVolumesError: Diagnostic = {
+    severity: 'error',
+    code: 'SPEC_INVALID',
+    summary: '`backup.volumes` is not supported here: the app is restored from dumps and selects its own volumes',
+    help: 'remove `backup.volumes`; use `backup.exclude` to skip paths',
+    place: locate(['volumes'], 'key'),
+    stack: stack.name,
+  };
+  return [
+    ...(stackBackup?.volumes && hasFixedVolumes(appBackup?.value ?? null) ? [fixedVolumesError] : []),
+    ...findUnmatchedGlobs(mergeBackupSettings(appBackup?.value ?? null, stackBackup), locations).map((unmatched) =>
+      toDiagnostic(unmatched, locate(unmatched.path, unmatched.path[0] === 'exclude' ? 'key' : 'value')),
+    ),
+    ...checkBackupReferences(stackBackup ?? {}, { jobs: null, services }, locate).map((diagnostic) => ({
+      ...diagnostic,
+      stack: stack.name,
+    })),
+  ];
+}

@@ -1,0 +1,157 @@
+// Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
+// crash.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { Quiesce } from '../../core/spec/kinds/backup.ts';
+import type { OperationContext } from '../context.ts';
+
+interface QuiescedContainer {
+  readonly id: string;
+  readonly how: 'stop' | 'pause';
+  /** Absent if a backup quiesced the container. */
+  readonly by?: 'restart';
+}
+
+const quiescedKey = (stack: string): string => `quiesced/${stack}`;
+/** Identifies the move that stopped a stack. Only that move may restart it. */
+interface MoveMarker {
+  readonly move: string;
+  /**
+   * The start time of each container when the stack was stopped, by container ID. Empty if Docker did not report it.
+   */
+  readonly starts: Readonly<Record<string, string>>;
+}
+
+const movingKey = (stack: string): string => `moving/${stack}`;
+
+/** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
+export const listQuiescedStacks = ({ deps: { store } }: OperationContext): readonly string[] =>
+  [...store.values('quiesced/').keys()]
+    .map((key) => key.slice('quiesced/'.length))
+    .filter((stack) => store.value(movingKey(stack)) === undefined);
+
+/** Also reads the older format, which stored only the move's ID. */
+function getMoveMarker({ deps: { store } }: OperationContext, stack: string): MoveMarker | null {
+  const stored = store.value(movingKey(stack)) as MoveMarker | string | undefined;
+  return typeof stored === 'string' ? { move: stored, starts: {} } : (stored ?? null);
+}
+
+/** Returns the ID of the move that stopped the stack, or null. */
+export const getActiveMove = (ctx: OperationContext, stack: string): string | null =>
+  getMoveMarker(ctx, stack)?.move ?? null;
+
+/**
+ * Returns true if any of the services started after the move stopped it, even if it has exited since. Depending on the
+ * restart policy, a restart of Docker or the host also starts stopped containers.
+ */
+export async function hasRestartedSinceMove(
+  ctx: OperationContext,
+  stack: string,
+  project: string,
+  services: ReadonlySet<string>,
+): Promise<boolean> {
+  const moving = getMoveMarker(ctx, stack);
+  const containers = listProjectContainers(await ctx.observer.observe([project]), project);
+  return containers.some(({ id, service, oneOff, state, detail }) => {
+    if (!services.has(service) || oneOff) return false;
+    if (state === 'running' || state === 'restarting') return true;
+    const previous = moving?.starts[id];
+    return previous !== undefined && previous !== '' && (detail?.startedAt ?? previous) !== previous;
+  });
+}
+
+/** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */
+export const abandonMove = ({ deps: { store } }: OperationContext, stack: string): void =>
+  store.deleteValue(movingKey(stack));
+
+/** `modes` lists the services in start order. With `move`, the containers stay quiesced until that move ends. */
+export async function quiesceStack(
+  ctx: OperationContext,
+  stack: string,
+  project: string,
+  modes: ReadonlyMap<string, Quiesce>,
+  signal: AbortSignal,
+  move?: string,
+): Promise<void> {
+  const { store, engine: runtime } = ctx.deps;
+  const containers = listProjectContainers(
+    await ctx.observer.observe(move === undefined ? 'known' : [project]),
+    project,
+  );
+  const running = containers.filter((container) => container.state === 'running' || container.state === 'restarting');
+  const quiesced: QuiescedContainer[] = [];
+  for (const [service, mode] of modes)
+    for (const container of running) {
+      // A crash-looping container cannot be paused and would write on its next start, so stop it.
+      if (container.service === service && mode !== 'none')
+        quiesced.push({ id: container.id, how: container.state === 'restarting' ? 'stop' : mode });
+    }
+  // A resumed move must keep the containers that it has already recorded.
+  const previous =
+    move === undefined
+      ? []
+      : listQuiescedContainers(ctx, stack).filter((container) => !quiesced.some(({ id }) => id === container.id));
+  if (quiesced.length > 0) store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
+  if (move !== undefined) {
+    const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
+    store.putValue(movingKey(stack), { move, starts } satisfies MoveMarker);
+  }
+  for (const container of quiesced.toReversed()) {
+    signal.throwIfAborted();
+    await runtime[container.how](container.id, signal);
+  }
+}
+
+const listQuiescedContainers = ({ deps: { store } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
+  (store.value(quiescedKey(stack)) as readonly QuiescedContainer[] | undefined) ?? [];
+
+/** Returns the operation that quiesced the stack, for use in messages. */
+export const getQuiesceCause = (ctx: OperationContext, stack: string): 'backup' | 'restart' =>
+  listQuiescedContainers(ctx, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
+
+/** Records the containers as quiesced while `restart` runs, so that recovery starts them if it is interrupted. */
+export async function withQuiesceRecord(
+  ctx: OperationContext,
+  stack: string,
+  ids: readonly string[],
+  restart: () => Promise<void>,
+): Promise<void> {
+  const { store } = ctx.deps;
+  const previous = listQuiescedContainers(ctx, stack);
+  const quiesced = ids.map((id): QuiescedContainer => ({ id, how: 'stop', by: 'restart' }));
+  store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
+  await restart();
+  if (previous.length > 0) store.putValue(quiescedKey(stack), previous);
+  else store.deleteValue(quiescedKey(stack));
+}
+
+/**
+ * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
+ * containers.
+ */
+export async function unquiesceStack(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+  move?: string,
+): Promise<void> {
+  const { store, engine: runtime } = ctx.deps;
+  const moving = getActiveMove(ctx, stack);
+  if (moving !== null && moving !== move) return;
+  const quiesced = listQuiescedContainers(ctx, stack);
+  // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
+  if (moving !== null) store.deleteValue(movingKey(stack));
+  if (quiesced.length === 0) return;
+  const { containers } = (await ctx.observer.observe('known')).observed;
+  for (const { id } of quiesced) {
+    const observed = containers.find((container) => container.id === id);
+    if (observed?.state === 'paused') await runtime.unpause(id, signal);
+    else if (observed && observed.state !== 'running') await runtime.start(id, signal);
+  }
+  store.deleteValue(quiescedKey(stack));
+}
+
+/** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
+export function deleteQuiesceRecords({ deps: { store } }: OperationContext, stack: string): void {
+  store.deleteValue(quiescedKey(stack));
+  store.deleteValue(movingKey(stack));
+}

@@ -1,0 +1,71 @@
+// The ports and settings that every operation receives. They are created once, at startup.
+import type { DeployWindow } from '../core/status/deploy-window.ts';
+import type { ArchiveBackend } from '../ports/archive-backend.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { ContainerEngine } from '../ports/container-engine.ts';
+import type { Files } from '../ports/files.ts';
+import type { HostFiles } from '../ports/host-files.ts';
+import type { JobRunner } from '../ports/job-runner.ts';
+import type { Net } from '../ports/net.ts';
+import type { Payloads } from '../ports/payloads.ts';
+import type { PlaintextFiles } from '../ports/plaintext-files.ts';
+import type { SecretProviders } from '../ports/secret-providers.ts';
+import type { Source } from '../ports/source.ts';
+import type { Store } from '../ports/store.ts';
+import type { TrustConfig } from '../ports/trust-config.ts';
+import type { Envelope, Vault } from '../ports/vault.ts';
+
+export interface Settings {
+  /** The absolute path of the state directory. */
+  readonly stateDir: string;
+  /** A deploy succeeds once the stack has stayed healthy for this long and for `settleSamples` checks. */
+  readonly settleMs: number;
+  readonly settleSamples: number;
+  /** The fraction of the stacks, from 0 to 1, that may be pruned at once without confirmation. */
+  readonly pruneLimit: number;
+  readonly concurrency: number;
+  /** The deploy timeout for stacks that set none. */
+  readonly timeoutMs: number;
+  /** The deploy windows for stacks that declare none. An empty list allows deploys at any time. */
+  readonly windows: readonly DeployWindow[];
+  /** The Windlass version. */
+  readonly version: string;
+  /** The nodes by name. `local` is always present. */
+  readonly nodes: Readonly<Record<string, NodeFacts>>;
+  /** The files of the bundled apps, by their path below `apps/`. */
+  readonly bundled: Readonly<Record<string, string>>;
+  /** Identifies this host and process as the owner of a lease. Lock errors show it. */
+  readonly owner: string;
+  /** Whether the process that owns a lease is known to have exited. This is always false for another host. */
+  readonly hasEnded: (owner: string) => boolean;
+}
+
+/** The properties of a node that runtime references can read. */
+export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'internal-ip' | 'hostname', string>>>;
+
+export interface Dependencies {
+  readonly clock: Clock;
+  readonly files: Files;
+  readonly plaintextFiles: PlaintextFiles;
+  readonly hostFiles: HostFiles;
+  readonly engine: ContainerEngine;
+  /** Runs the job containers of hooks. */
+  readonly jobs: JobRunner;
+  readonly net: Net;
+  readonly store: Store;
+  /** Reads and writes volumes as streams. Null if volumes are not accessible. */
+  readonly payloads: Payloads | null;
+  readonly archives: ArchiveBackend | null;
+  readonly trust: TrustConfig | null;
+  readonly vault: Vault | null;
+  /** Resolve the secret references that do not point to the vault. */
+  readonly providers?: SecretProviders;
+  /** Encrypts exported secrets and decrypts imported ones. */
+  readonly envelope?: Envelope;
+  readonly source: Source;
+  readonly settings: Settings;
+  /** Removes all known secret values from a text. Apply it to every output. */
+  readonly redact: (text: string) => string;
+  /** Registers a secret value for `redact`. */
+  readonly hide: (value: string) => void;
+}

@@ -1,0 +1,79 @@
+// The state that the steps of one deploy share, including the latest evaluation of each stack.
+
+import { Fault } from '../../core/fault.ts';
+import type { HookRecord } from '../../core/status/event.ts';
+import { planKey } from '../../engine/cache.ts';
+import type { StepContext } from '../../engine/step.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+
+/** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
+export interface DeployTarget {
+  readonly stack: string;
+  readonly revision: string;
+  /** The digest of the desired state. */
+  readonly desired: string;
+  /** The digest of the state that was observed at planning time. */
+  readonly observed: string;
+}
+
+export interface DeployRun {
+  readonly id: string;
+  readonly deps: Dependencies;
+  readonly ctx: OperationContext;
+  /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
+  readonly stacks: Map<string, EvaluatedStack>;
+  /**
+   * A stack holds a slot while it changes the engine but not while it settles, so that waiting never blocks another
+   * stack.
+   */
+  readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
+  /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
+  readonly superseded?: ReadonlyMap<string, AbortSignal>;
+  /**
+   * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
+   * changing anything.
+   */
+  readonly interruptedHooks?: ReadonlyMap<string, Fault>;
+  /**
+   * Uninstalls the pruned stacks whose port or container name this stack takes over, just before its containers are
+   * created.
+   */
+  readonly uninstallPredecessors?: (
+    evaluated: EvaluatedStack,
+    ctx: Pick<StepContext, 'signal' | 'note'>,
+  ) => Promise<void>;
+  /** Adds a finished hook phase, successful or not, to the run's record. */
+  recordHook(stack: string, hook: HookRecord): void;
+}
+
+/** The error of a run that was superseded by a newer revision or stopped by the operator. */
+export const createSupersededFault = (message = 'superseded by a newer revision'): Fault =>
+  new Fault('CANCELLED', message, { data: { outcome: 'superseded' } });
+
+const evaluationKey = planKey<EvaluatedStack>('judged');
+
+/** Replaces the stack's evaluation for the rest of the run. */
+export function setEvaluation(run: DeployRun, ctx: Pick<StepContext, 'cache'>, evaluated: EvaluatedStack): void {
+  run.stacks.set(evaluated.name, evaluated);
+  ctx.cache.set(evaluationKey.at(evaluated.name), evaluated);
+}
+
+/** Returns the stack's latest evaluation in this run. With `ctx.fresh` it observes the engine again. */
+export async function getEvaluation(
+  run: DeployRun,
+  ctx: Pick<StepContext, 'cache' | 'fresh'>,
+  stack: string,
+): Promise<EvaluatedStack> {
+  const planned = run.stacks.get(stack);
+  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
+  const key = evaluationKey.at(stack);
+  if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
+  const evaluated = await run.ctx.evaluator.reevaluate(
+    planned,
+    await run.ctx.observer.observe([planned.resolved.desired.project]),
+  );
+  ctx.cache.set(key, evaluated);
+  return evaluated;
+}

@@ -1,0 +1,290 @@
+// Deploys one or more stacks: makes the running state match the desired state, without touching their data.
+
+import { asFault, Fault } from '../../core/fault.ts';
+import { listRequiredStacks } from '../../core/plan/dependencies.ts';
+import { formatChange } from '../../core/plan/format.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import { CancelledError } from '../../engine/fan-out.ts';
+import { JournalError } from '../../engine/journal.ts';
+import { multiplex, type Observer } from '../../engine/observer.ts';
+import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
+import { Plan } from '../../engine/plan.ts';
+import type { OperationContext } from '../context.ts';
+import { determineDeployOperation } from '../hooks/due-phases.ts';
+import { acquireLeases } from '../leases.ts';
+import { isInInventory, markInstalling } from '../lifecycle/inventory.ts';
+import { uninstall } from '../lifecycle/uninstall.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { findHandovers } from '../reconcile/handover.ts';
+import { saveRunResult } from '../unsaved-run-results.ts';
+import { planDeploy } from './deploy-plan.ts';
+import { createSupersededFault, type DeployRun } from './deploy-run.ts';
+import { revertProjectFiles } from './revert-files.ts';
+import { buildAppliedRecord } from './steps/record.ts';
+import { deploySteps } from './steps/registry.ts';
+
+export interface DeployOptions {
+  readonly ctx: OperationContext;
+  readonly stacks: readonly EvaluatedStack[];
+  readonly layers: readonly (readonly string[])[];
+  /** What started the deploy, for the run history: `cli`, `push`, `schedule` and so on. */
+  readonly trigger: string;
+  /**
+   * Overrides the operation name in the history, which otherwise follows from the diff. The stored attempt still
+   * selects the hooks.
+   */
+  readonly operation?: 'restore';
+  readonly signal?: AbortSignal;
+  /** Requests a graceful stop: running steps finish, and no new ones start. */
+  readonly stop?: AbortSignal;
+  readonly progress?: Observer;
+  readonly confirm?: () => Promise<boolean> | boolean;
+  readonly preview?: (text: string) => void;
+  readonly dryRun?: boolean;
+  readonly worker?: DeployRun['worker'];
+  readonly superseded?: DeployRun['superseded'];
+  readonly interruptedHooks?: DeployRun['interruptedHooks'];
+  /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
+  readonly outgoing?: readonly Applied[];
+}
+
+export interface DeployOutcome {
+  readonly digest: string;
+  readonly runs: readonly RunRecord[];
+  /** The error of each stack that failed. */
+  readonly failures: ReadonlyMap<string, Fault>;
+  /** The stacks that were skipped after a stop or a failure in an earlier layer. */
+  readonly notStarted: readonly string[];
+  /** The uninstalls that freed a port or container name for this deploy. */
+  readonly removed: readonly RunRecord[];
+}
+
+/** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
+export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
+  const { ctx, stacks } = options;
+  const { deps } = ctx;
+  const { store, clock } = deps;
+  const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
+  const removed: RunRecord[] = [];
+  const removing = new Map<string, Promise<void>>();
+  const id = clock.id();
+  const run: DeployRun = {
+    id,
+    deps,
+    ctx,
+    stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
+    worker: options.worker ?? null,
+    ...(options.superseded ? { superseded: options.superseded } : {}),
+    ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
+    async uninstallPredecessors(evaluated, step) {
+      // Several stacks may take over from the same one, which must be uninstalled only once.
+      for (const { predecessor, resource: what } of findHandovers(
+        [evaluated],
+        evaluated.index,
+        options.outgoing ?? [],
+      )) {
+        let removal = removing.get(predecessor.stack);
+        if (!removal && isInInventory(store, predecessor.stack)) {
+          step.note(`uninstall ${predecessor.stack}: it was removed from git and still uses ${what}`);
+          removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
+            (record) => void removed.push(record),
+          );
+          removing.set(predecessor.stack, removal);
+        }
+        await removal;
+      }
+    },
+    recordHook(stack, hook) {
+      const record = store.runs({ stack, limit: 1 })[0] ?? runs.get(stack);
+      if (!record) return;
+      const after = { ...record, hooks: [...(record.hooks ?? []), hook] };
+      runs.set(stack, after);
+      store.putRun(after);
+    },
+  };
+  const failures = new Map<string, Fault>();
+  const runs = new Map<string, RunRecord>();
+  const finish = (stack: string, outcome: RunRecord['outcome'], message: string): void => {
+    const before = runs.get(stack);
+    if (before?.endedAtMs !== 0) return;
+    const digest = run.stacks.get(stack)?.resolved.desired.digest ?? before.digest;
+    const after = { ...before, digest, endedAtMs: clock.nowMs(), outcome, message };
+    runs.set(stack, after);
+    saveRunResult(store, after);
+  };
+  const ended = new Set<string>();
+  let wasCancelled = false;
+  const recorder: Observer = {
+    onTargetEnd(_phase, stack, _slot, error) {
+      ended.add(stack);
+      if (!error) return finish(stack, 'succeeded', '');
+      const failed = toDeployFault(error);
+      const { data } = failed;
+      const superseded = data['outcome'] === 'superseded';
+      const cancelled =
+        superseded || options.signal?.aborted || options.stop?.aborted || error instanceof CancelledError;
+      const fault = cancelled
+        ? superseded
+          ? createSupersededFault(typeof data['why'] === 'string' ? data['why'] : undefined)
+          : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
+        : failed;
+      failures.set(stack, fault);
+      const attempt = store.attempt(stack);
+      const message = deps.redact(fault.message);
+      // On a full disk either write may fail, so try both.
+      try {
+        if (attempt && !cancelled) store.putAttempt({ ...attempt, lastFault: { code: fault.code, message } });
+      } finally {
+        finish(stack, superseded ? 'superseded' : cancelled ? 'cancelled' : 'failed', message);
+      }
+    },
+  };
+  const leases = options.dryRun
+    ? null
+    : acquireLeases(
+        deps,
+        stacks.map((evaluated) => evaluated.name),
+        undefined,
+        // Only a restore deploys under a lease that it already holds.
+        { outermost: options.operation !== 'restore' },
+      );
+  try {
+    await execWithConfirm(Plan.fromData(plan.data, { steps: deploySteps(run) }), {
+      planId: id,
+      dryRun: options.dryRun ?? false,
+      ...(options.signal ? { signal: options.signal } : {}),
+      ...(options.stop ? { stop: options.stop } : {}),
+      ...(options.confirm ? { confirm: options.confirm } : {}),
+      ...(options.preview ? { out: { write: options.preview } } : {}),
+      progress: multiplex(recorder, options.progress),
+      journal: {
+        record: (entry) => {
+          // Store the attempt and the run before the stack's first step changes anything.
+          const evaluated = run.stacks.get(entry.target);
+          if (evaluated && !runs.has(entry.target)) runs.set(entry.target, recordStart(run, evaluated, options));
+          store.journal({
+            run: id,
+            phase: entry.phase,
+            target: entry.target,
+            step: entry.step,
+            event: entry.event,
+            outcome: entry.outcome,
+            atMs: entry.at,
+          });
+        },
+      },
+    });
+  } catch (error) {
+    // Failures of single stacks are returned. Only errors of the whole run are thrown.
+    wasCancelled = error instanceof CancelledError && !options.dryRun;
+    if (error instanceof DeclinedError || (failures.size === 0 && !wasCancelled)) throw error;
+  } finally {
+    try {
+      // A restore uses other folders and does its own rollback.
+      const keepsFiles = options.dryRun || options.operation === 'restore';
+      if (!keepsFiles) for (const stack of failures.keys()) await revertProjectFiles(run, stack);
+    } finally {
+      leases?.release();
+    }
+  }
+  const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
+  if (wasCancelled)
+    for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'cancelled before the deploy started'));
+  return { digest: plan.digest, runs: [...runs.values()], failures, notStarted: notBegun, removed };
+}
+
+/** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
+function toDeployFault(error: unknown): Fault {
+  if (!(error instanceof JournalError && error.cause instanceof Fault)) return asFault(error, 'ENGINE_REFUSED');
+  const { code, data } = error.cause;
+  return new Fault(code, error.message, { data, cause: error });
+}
+
+/**
+ * Like `deploy`, but skips only the stacks that depend on a failed one. A failed layer ends its plan, so the
+ * independent stacks of later layers are deployed in a new plan.
+ */
+export async function deployUnblocked(options: DeployOptions): Promise<DeployOutcome> {
+  let combined = await deploy(options);
+  for (;;) {
+    const unblocked = combined.failures.size === 0 ? [] : listUnblocked(options.stacks, combined);
+    if (unblocked.length === 0 || options.stop?.aborted || options.signal?.aborted) return combined;
+    const names = new Set(unblocked.map((evaluated) => evaluated.name));
+    let next: DeployOutcome;
+    try {
+      next = await deploy({ ...options, stacks: unblocked });
+    } catch (error) {
+      // Still report the deploys that have completed.
+      const fault = toDeployFault(error);
+      return {
+        ...combined,
+        failures: new Map([...combined.failures, ...unblocked.map((evaluated) => [evaluated.name, fault] as const)]),
+      };
+    }
+    combined = {
+      digest: combined.digest,
+      runs: [...combined.runs, ...next.runs],
+      failures: new Map([...combined.failures, ...next.failures]),
+      notStarted: [...combined.notStarted.filter((name) => !names.has(name)), ...next.notStarted],
+      removed: [...combined.removed, ...next.removed],
+    };
+  }
+}
+
+/** Lists the skipped stacks that do not depend, directly or indirectly, on a failed stack. */
+function listUnblocked(
+  stacks: readonly EvaluatedStack[],
+  { failures, notStarted: notBegun }: DeployOutcome,
+): readonly EvaluatedStack[] {
+  const blocked = new Set(failures.keys());
+  const waiting = stacks.filter((evaluated) => notBegun.includes(evaluated.name) && !blocked.has(evaluated.name));
+  // A dependency chain is no longer than the list, so this many rounds reach all of it.
+  for (const _round of waiting)
+    for (const evaluated of waiting)
+      if (listRequiredStacks(evaluated.dependencies).some((name) => blocked.has(name))) blocked.add(evaluated.name);
+  return waiting.filter((evaluated) => !blocked.has(evaluated.name));
+}
+
+/** Stores the attempt and the run record, so that the intent is on disk before the first mutation. */
+function recordStart(
+  run: DeployRun,
+  evaluated: EvaluatedStack,
+  options: Pick<DeployOptions, 'trigger' | 'operation'>,
+): RunRecord {
+  const { store, clock } = run.deps;
+  const digest = evaluated.resolved.desired.digest;
+  const before = store.attempt(evaluated.name);
+  const isRetry = before?.digest === digest;
+  const operation = determineDeployOperation(evaluated, before);
+  if (evaluated.applied === null) markInstalling(store, buildAppliedRecord(run, evaluated, {}));
+  store.putAttempt({
+    stack: evaluated.name,
+    digest,
+    revision: evaluated.snapshot.revision.commit,
+    count: isRetry ? before.count + 1 : 1,
+    startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
+    operation,
+    completedPhases: isRetry ? before.completedPhases : [],
+    converged: false,
+    ...(before?.touched ? { touched: true } : {}),
+    lastFault: null,
+  });
+  const record: RunRecord = {
+    id: `${run.id.slice(0, 12)}-${evaluated.name}`,
+    stack: evaluated.name,
+    operation:
+      options.operation ??
+      (operation === 'rollback' ? 'rollback' : evaluated.diff.situation === 'drift' ? 'heal' : 'deploy'),
+    trigger: options.trigger,
+    revision: evaluated.snapshot.revision.commit,
+    digest,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    outcome: 'running',
+    message: '',
+    changes: evaluated.diff.changes.map((change) => run.deps.redact(formatChange(change))),
+  };
+  store.putRun(record);
+  return record;
+}

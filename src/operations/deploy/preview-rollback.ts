@@ -1,0 +1,53 @@
+// Previews a manual rollback: its target commit and the changes that it would make.
+import { Fault } from '../../core/fault.ts';
+import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import type { OperationContext } from '../context.ts';
+import { type HookPreview, previewHooks } from '../hooks/due-phases.ts';
+import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import { isInInventory } from '../lifecycle/inventory.ts';
+import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findRollbackTarget } from './rollback.ts';
+
+export interface RollbackPreview {
+  /** The newest commit, whose version of the stack the rollback rejects. */
+  readonly from: FleetSnapshot;
+  /** True if the newest version was never deployed successfully, so the target is the applied revision. */
+  readonly isUndeployed: boolean;
+  readonly snapshot: FleetSnapshot;
+  readonly evaluation: StackEvaluation;
+  /** The hooks that the rollback would run. */
+  readonly hooks: readonly HookPreview[];
+}
+
+/** Throws NOT_FOUND if there is no revision to roll back to. */
+export async function previewRollback(
+  ctx: OperationContext,
+  stack: string,
+  to: string | undefined,
+): Promise<RollbackPreview> {
+  const { store, source } = ctx.deps;
+  const from = await ctx.reader.read(await source.fetch());
+  const target = to ?? (await findRollbackTarget(ctx, stack, from));
+  if (target === undefined && !isInInventory(store, stack)) throw stackNotDeployedFault(stack);
+  if (target === undefined)
+    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
+  const { at: snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);
+  const [evaluation] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]));
+  if (!evaluation) throw new Error(`stack ${stack} was not evaluated`);
+  const isUndeployed = snapshot.revision.commit === store.applied(stack)?.revision;
+  return {
+    from,
+    isUndeployed,
+    snapshot,
+    evaluation,
+    hooks: evaluation.kind === 'judged' ? previewRollbackHooks(evaluation, from) : [],
+  };
+}
+
+/** Previews the hooks as if the rollback were already recorded. */
+function previewRollbackHooks(evaluated: EvaluatedStack, from: FleetSnapshot): readonly HookPreview[] {
+  const { commit } = from.revision;
+  const { sourceDigest } = from.fleet.stacks.get(evaluated.name) ?? evaluated.stack;
+  return previewHooks({ ...evaluated, rolledBackFrom: { revision: commit, sourceDigest, reason: 'manual rollback' } });
+}

@@ -1,0 +1,60 @@
+// Reverts the project folder after a deploy that failed before it changed any container.
+// Otherwise the old containers would see the failed revision's files through their bind mounts.
+import { asFault } from '../../core/fault.ts';
+import { areFilesWritten } from '../mounted-files/tracked-files.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { DeployRun } from './deploy-run.ts';
+import { rewriteAppliedFiles } from './steps/materialize.ts';
+
+/** The most conflicting files that one event lists. */
+const MAX_FILES_SHOWN = 5;
+
+/** Writes the applied revision's files again. It never throws: a failure is reported as an event. */
+export async function revertProjectFiles(run: DeployRun, name: string): Promise<void> {
+  const evaluated = run.stacks.get(name);
+  if (!evaluated) return;
+  try {
+    await revertOrWarn(run, name, evaluated);
+  } catch {
+    // Even the event could not be stored, as on a full disk. This must not hide the deploy's own error.
+  }
+}
+
+async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedStack): Promise<void> {
+  const { ctx, deps } = run;
+  const { store, clock, redact } = deps;
+  const { commit } = evaluated.snapshot.revision;
+  const applied = store.applied(name);
+  // Once converge has begun, some containers may be of the new revision.
+  if (!applied || store.attempt(name)?.touched) return;
+  const [failed, running] = [
+    `the failed revision ${commit.slice(0, 7)}`,
+    `the running revision ${applied.revision.slice(0, 7)}`,
+  ];
+  const emitWarning = (message: string): void => {
+    store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: name,
+      level: 'warning',
+      reason: 'FilesAhead',
+      message: redact(message),
+      revision: commit,
+    });
+  };
+  try {
+    const snapshot = await ctx.reader.read(applied.revision);
+    const stack = snapshot.fleet.stacks.get(name);
+    if (stack && areFilesWritten(store, stack)) return;
+    const before = await ctx.evaluator.evaluateStack(name, snapshot, evaluated.index);
+    if (before.kind !== 'judged')
+      throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
+    const conflicts = await rewriteAppliedFiles(run, before);
+    if (conflicts.length === 0) return;
+    const more = conflicts.length > MAX_FILES_SHOWN ? [`and ${conflicts.length - MAX_FILES_SHOWN} more`] : [];
+    emitWarning(
+      `cannot revert some files from ${failed} to ${running}: ${[...conflicts.slice(0, MAX_FILES_SHOWN), ...more].join('; ')}`,
+    );
+  } catch (error) {
+    emitWarning(`cannot revert the files from ${failed} to ${running}: ${asFault(error, 'FILES_FAILED').message}`);
+  }
+}

@@ -1,0 +1,121 @@
+// Records a rollback: the revision to run instead, and the rejected desired state, which is not retried until it
+// changes.
+import { Fault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { type OperationContext, type RollbackRecord, rollbackKey } from '../context.ts';
+import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+
+/** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
+export async function recordAutomaticRollback(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  fault: Fault,
+): Promise<boolean> {
+  const { store, redact, clock } = ctx.deps;
+  const { applied } = evaluated;
+  if (isOutageCode(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest)
+    return false;
+  const target = await ctx.reader.read(applied.revision);
+  if (!target.fleet.stacks.has(evaluated.name)) return false;
+  store.putValue(rollbackKey(evaluated.name), {
+    digest: evaluated.resolved.desired.digest,
+    revision: evaluated.snapshot.revision.commit,
+    instead: applied.revision,
+    reason: redact(fault.message),
+  } satisfies RollbackRecord);
+  store.appendEvent({
+    atMs: clock.nowMs(),
+    stack: evaluated.name,
+    level: 'warning',
+    reason: 'RolledBack',
+    message: `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
+    revision: evaluated.snapshot.revision.commit,
+  });
+  return true;
+}
+
+/**
+ * Returns the default target of a manual rollback: the applied revision if a newer change has not been deployed, or
+ * else the revision before it. Returns undefined if there is none.
+ */
+export async function findRollbackTarget(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+): Promise<string | undefined> {
+  const { store } = ctx.deps;
+  const applied = store.applied(stack);
+  if (applied && (await hasUndeployedChange(ctx, stack, snapshot, applied))) return applied.revision;
+  return (store.value(`previous/${stack}`) as { readonly revision: string } | undefined)?.revision;
+}
+
+async function hasUndeployedChange(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+  applied: Applied,
+): Promise<boolean> {
+  // After an earlier rollback, the effective revision is that rollback's target.
+  const effective = await ctx.findEffectiveSnapshot(stack, snapshot);
+  const wanted = effective.fleet.stacks.get(stack);
+  if (!wanted || effective.revision.commit === applied.revision) return false;
+  try {
+    const before = (await ctx.reader.read(applied.revision)).fleet.stacks.get(stack);
+    if (before?.sourceDigest === wanted.sourceDigest) return false;
+  } catch (error) {
+    // The applied commit is no longer in the repository, for example after a force push, so it cannot be the target.
+    if (isCommitLost(error, applied.revision)) return false;
+    throw error;
+  }
+  try {
+    return (await ctx.resolver.resolve(wanted, effective)).desired.digest !== applied.desired.digest;
+  } catch (error) {
+    if (error instanceof InvalidStack) return true;
+    throw error;
+  }
+}
+
+/**
+ * Rejects the current desired state until it changes, and pins the stack to `to` or to the default target. Throws
+ * NOT_FOUND if there is no revision to roll back to.
+ */
+export async function recordManualRollback(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+  to: string | undefined,
+): Promise<{ readonly from: string; readonly to: string }> {
+  const { store, source, clock } = ctx.deps;
+  const spec = snapshot.fleet.stacks.get(stack);
+  if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
+  const target = to ?? (await findRollbackTarget(ctx, stack, snapshot));
+  if (target === undefined)
+    throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
+  const commit = (await source.commit(target)).id;
+  // When signatures are required, only the ancestors of the accepted commit are covered by one.
+  const { trust } = ctx.deps;
+  if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
+    throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
+  await loadStackAtRevision(ctx, commit, stack);
+  const { desired } = await ctx.resolver.resolve(spec, snapshot);
+  await source.pin(`stack-${stack}-instead`, commit);
+  store.putValue(rollbackKey(stack), {
+    digest: desired.digest,
+    revision: snapshot.revision.commit,
+    instead: commit,
+    reason: 'manual rollback',
+  } satisfies RollbackRecord);
+  store.appendEvent({
+    atMs: clock.nowMs(),
+    stack,
+    level: 'warning',
+    reason: 'RolledBack',
+    message: `manually rolled back to ${commit.slice(0, 7)}`,
+    revision: snapshot.revision.commit,
+  });
+  return { from: snapshot.revision.commit, to: commit };
+}

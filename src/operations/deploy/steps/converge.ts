@@ -1,0 +1,113 @@
+// The deploy step that changes the engine. It is satisfied when the stack's diff is empty.
+import type { Change } from '../../../core/diff/change.ts';
+import { listReloadMounts } from '../../../core/diff/mounts.ts';
+import { Fault } from '../../../core/fault.ts';
+import { formatChange } from '../../../core/plan/format.ts';
+import type { Step } from '../../../engine/step.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { editedKey, reloadedKey } from '../../reconcile/evaluator.ts';
+import { converge as carryOut } from '../../runtime/converge.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+
+/**
+ * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something
+ * is undoing them.
+ */
+const MAX_ROUNDS = 3;
+
+/**
+ * The settle step reports a container that exits right after starting. Starting it again would rerun a failing
+ * migration.
+ */
+const isRepeatable = (change: Change): boolean => change.repair !== 'start' || change.cause === 'never-started';
+
+function createStillDiffersFault(changes: readonly Change[]): Fault {
+  const message = `the stack still differs after ${MAX_ROUNDS} repair rounds: ${changes.map(formatChange).join('; ')}`;
+  return changes.every((change) => change.cause === 'file-edited')
+    ? new Fault('FILE_REWRITTEN', `the service modifies a tracked file each time it starts; ${message}`)
+    : new Fault('STILL_DIFFERS', message);
+}
+
+const MAX_EVENTS_SEARCHED = 100;
+
+/**
+ * Warns that a service is switching to a new, empty volume. This can only be detected before that volume exists. Every
+ * attempt prints the warning, but each revision gets one event.
+ */
+function warnAboutDetachedVolumes(
+  { deps }: DeployRun,
+  evaluated: EvaluatedStack,
+  ctx: { note(line: string): void },
+): void {
+  const revision = evaluated.snapshot.revision.commit;
+  const warnings = evaluated.diff.leaves ?? [];
+  const recentEvents =
+    warnings.length === 0 ? [] : deps.store.events({ stack: evaluated.name, limit: MAX_EVENTS_SEARCHED });
+  for (const message of warnings) {
+    ctx.note(message);
+    if (
+      recentEvents.some(
+        (event) => event.reason === 'VolumeLeft' && event.message === message && event.revision === revision,
+      )
+    )
+      continue;
+    deps.store.appendEvent({
+      atMs: deps.clock.nowMs(),
+      stack: evaluated.name,
+      level: 'warning',
+      reason: 'VolumeLeft',
+      message,
+      revision,
+    });
+  }
+}
+
+export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
+  const { store } = run.deps;
+  return {
+    name: 'converge',
+    title: 'converge',
+    touches: 'runtime',
+    deadlineMs,
+    applicable: () => true,
+    async check(ctx, { payload }) {
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
+      const { changes } = evaluated.diff;
+      return {
+        satisfied: changes.length === 0,
+        ...(changes.length > 0 ? { note: changes.map(formatChange).join('\n') } : {}),
+      };
+    },
+    async execute(ctx, { payload }) {
+      const release = await run.worker?.acquire(ctx.signal);
+      try {
+        for (let round = 1; ; round++) {
+          const evaluated = await getEvaluation(
+            run,
+            { cache: ctx.cache, fresh: round > 1 || ctx.fresh },
+            payload.stack,
+          );
+          const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
+          if (changes.length === 0) break;
+          if (round === 1) await run.uninstallPredecessors?.(evaluated, ctx);
+          if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
+          if (round === 1) {
+            const attempt = store.attempt(payload.stack);
+            if (attempt) store.putAttempt({ ...attempt, touched: true });
+            warnAboutDetachedVolumes(run, evaluated, ctx);
+          }
+          await carryOut(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          store.deleteValue(editedKey(payload.stack));
+          const reloaded = listReloadMounts(evaluated.resolved.desired);
+          if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);
+        }
+        const attempt = store.attempt(payload.stack);
+        if (attempt) store.putAttempt({ ...attempt, converged: true });
+      } finally {
+        release?.();
+      }
+    },
+    // The settle step checks what the containers do after they start.
+    verify: () => {},
+  };
+}

@@ -1,0 +1,125 @@
+// The deploy step that writes the revision's files to the stack's project folder.
+
+import { join } from 'node:path';
+import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
+import type { Step } from '../../../engine/step.ts';
+import type { Store } from '../../../ports/store.ts';
+import { findConflictFault } from '../../mounted-files/conflicts.ts';
+import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
+import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
+import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
+import { openOverlayRoot } from '../../overlay/tracked-files.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { editedKey } from '../../reconcile/evaluator.ts';
+import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
+import { addGenerationCopies, getGeneration } from '../../restore/data-generations.ts';
+import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+
+export function materialize(run: DeployRun): Step<DeployTarget> {
+  const { files, store } = run.deps;
+  return {
+    name: 'materialize',
+    title: 'write project files',
+    touches: 'runtime',
+    deadlineMs: 10 * 60_000,
+    applicable: () => true,
+    async check(ctx, { payload }) {
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
+      const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
+      // A fresh check follows the write, and leaves any new edit to the next reconcile.
+      const folderExists = await files.exists(evaluated.resolved.desired.projectDir);
+      const isRecorded = areFilesWritten(store, evaluated.stack) && areWritableFilesRecorded(run.deps, evaluated);
+      const isOverlayWritten = openOverlayRoot(run.deps, evaluated.name)?.isWritten(evaluated) ?? true;
+      const isDecrypted = await isPlaintextCurrent(run.deps, evaluated.resolved.desired);
+      return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
+    },
+    async execute(ctx, { payload }) {
+      const evaluated = await getEvaluation(run, ctx, payload.stack);
+      // The service may have written since the plan was made.
+      const conflict = await findConflictFault(run.deps, evaluated);
+      if (conflict) throw conflict;
+      await recordPreexistingFiles(run, evaluated);
+      await writeFiles(run, evaluated, ctx.signal);
+    },
+  };
+}
+
+const foundKey = (stack: string): string => `found/${stack}`;
+
+/**
+ * Records which of the revision's files already exist although Windlass did not write them. If a service's file is
+ * identical to git's, the write record cannot tell them apart later, and reverting a failed deploy would delete it.
+ */
+async function recordPreexistingFiles(
+  { deps: { files, store, settings } }: Pick<DeployRun, 'deps'>,
+  evaluated: EvaluatedStack,
+): Promise<void> {
+  const { name, stack } = evaluated;
+  // A failed first deploy is not reverted.
+  if (!store.applied(name)) return store.deleteValue(foundKey(name));
+  const directory = getTreeDir(settings.stateDir, name);
+  const written = store.written(name);
+  const before = readPreexistingFiles(store, name);
+  const found: string[] = [];
+  for (const { path } of addGenerationCopies(stack.files, getGeneration(store, name))) {
+    const isNew = parseLine(written[path] ?? '').facts === '';
+    // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
+    // as written.
+    if (isNew ? await files.exists(join(directory, path)).catch(() => true) : before.has(path)) found.push(path);
+  }
+  if (found.length > 0 || before.size > 0) store.putValue(foundKey(name), found);
+}
+
+const readPreexistingFiles = (store: Store, stack: string): ReadonlySet<string> =>
+  new Set((store.value(foundKey(stack)) as readonly string[] | undefined) ?? []);
+
+/**
+ * Replaces a failed revision's files with the applied revision's, and keeps files that existed before. A file that the
+ * service has changed is skipped without blocking the others. Returns the reason for each skipped file.
+ */
+export async function rewriteAppliedFiles(
+  run: Pick<DeployRun, 'deps' | 'ctx'>,
+  evaluated: EvaluatedStack,
+): Promise<readonly string[]> {
+  const { store } = run.deps;
+  const { name, stack } = evaluated;
+  const wanted = new Set(addGenerationCopies(stack.files, getGeneration(store, name)).map(({ path }) => path));
+  const found = readPreexistingFiles(store, name);
+  const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
+  store.putWritten(name, Object.fromEntries(written));
+  const conflicts: string[] = [];
+  await writeFiles(run, evaluated, undefined, (_path, detail) => conflicts.push(detail));
+  store.deleteValue(foundKey(name));
+  return conflicts;
+}
+
+async function writeFiles(
+  { deps, ctx }: Pick<DeployRun, 'deps' | 'ctx'>,
+  evaluated: EvaluatedStack,
+  signal?: AbortSignal,
+  onConflict?: (path: string, detail: string) => void,
+): Promise<void> {
+  const { files, store, settings, source } = deps;
+  const { name } = evaluated;
+  // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
+  const edits = await ctx.evaluator.listEditedFiles(evaluated);
+  if (edits.length > 0) store.putValue(editedKey(name), edits);
+  const input = await describeFiles(deps, evaluated);
+  const writable = await listWritablePaths(evaluated, input.directory, signal);
+  store.putWritten(name, recordIntent(input.before, input.files));
+  const written = await files.materialize({
+    ...input,
+    writable,
+    saveTo: getSavedDir(settings.stateDir, name),
+    read: (oid) => source.blob(oid, MAX_PROJECT_FILE_BYTES),
+    onPartialWrite: (placed) => store.putWritten(name, placed),
+    ...(onConflict ? { onConflict } : {}),
+    ...(signal ? { signal } : {}),
+  });
+  store.putWritten(name, written);
+  await recordWritableFiles(deps, evaluated);
+  await writePlaintext(deps, evaluated.resolved.desired);
+  await openOverlayRoot(deps, name)?.write(evaluated, signal, onConflict);
+  await files.ensureFolder(evaluated.resolved.desired.projectDir);
+}

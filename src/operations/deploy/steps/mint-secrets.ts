@@ -1,0 +1,30 @@
+// The deploy step that generates the stack's missing secrets in the vault, and resolves the stack again with them.
+import type { Step } from '../../../engine/step.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+
+export function mintSecrets(run: DeployRun): Step<DeployTarget> {
+  const { store } = run.deps;
+  const listUnminted = async (ctx: Parameters<typeof getEvaluation>[1], stack: string) =>
+    (await getEvaluation(run, { cache: ctx.cache, fresh: false }, stack)).resolved.unminted;
+  return {
+    name: 'mint-secrets',
+    title: 'generate secrets',
+    touches: 'vault',
+    deadlineMs: 2 * 60_000,
+    applicable: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length > 0,
+    async check(ctx, { payload }) {
+      const unminted = await listUnminted(ctx, payload.stack);
+      const note = unminted.map(({ key, scopes }) => `generate ${key} of ${scopes[0] ?? 'fleet'}`).join('\n');
+      return { satisfied: unminted.length === 0, ...(note === '' ? {} : { note }) };
+    },
+    async execute(ctx, { payload }) {
+      const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
+      const evaluated = await run.ctx.evaluator.mintSecrets(planned, ctx.signal);
+      setEvaluation(run, ctx, evaluated);
+      // The attempt was stored with the digest from before the secrets existed.
+      const attempt = store.attempt(payload.stack);
+      if (attempt) store.putAttempt({ ...attempt, digest: evaluated.resolved.desired.digest });
+    },
+    verify: async (ctx, { payload }) => (await listUnminted(ctx, payload.stack)).length === 0,
+  };
+}

@@ -1,0 +1,61 @@
+// The last deploy step, which stores the applied revision. A stack counts as deployed only after all other steps
+// succeeded.
+
+import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { Step } from '../../../engine/step.ts';
+import { isRecorded } from '../../context.ts';
+import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
+import { clearInstalling } from '../../lifecycle/inventory.ts';
+import { recordWritableFiles } from '../../mounted-files/ownership.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { settledKey } from './settle.ts';
+
+export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
+  const { desired } = evaluated.resolved;
+  return {
+    stack: evaluated.name,
+    project: desired.project,
+    desired,
+    source: evaluated.snapshot.revision.source,
+    revision: evaluated.snapshot.revision.commit,
+    atMs: run.deps.clock.nowMs(),
+    imageIds: Object.fromEntries(
+      desired.services.map((service) => [service.name, findObservedImage(evaluated.index, service.image)?.id ?? '']),
+    ),
+    roles,
+    prune: evaluated.stack.prune,
+    hooks: computeHooksDigest(evaluated.stack),
+  };
+}
+
+export function record(run: DeployRun): Step<DeployTarget> {
+  const { store, source } = run.deps;
+  return {
+    name: 'record',
+    title: 'record the deployment',
+    touches: 'nothing',
+    applicable: () => true,
+    async check(ctx, { payload }) {
+      const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
+      const applied = store.applied(payload.stack);
+      return isRecorded(evaluated, applied) && store.attempt(payload.stack) === null;
+    },
+    async execute(ctx, { payload }) {
+      const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
+      const before = store.applied(payload.stack);
+      await source.pin(`stack-${payload.stack}`, evaluated.snapshot.revision.commit);
+      if (before && before.desired.digest !== evaluated.resolved.desired.digest) {
+        await source.pin(`stack-${payload.stack}-previous`, before.revision);
+        store.putValue(`previous/${payload.stack}`, { revision: before.revision, digest: before.desired.digest });
+      }
+      const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
+      await recordWritableFiles(run.deps, evaluated, { deployed: true });
+      store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
+      store.deleteAttempt(payload.stack);
+      clearInstalling(store, payload.stack);
+    },
+    verify: () => {},
+  };
+}

@@ -1,0 +1,28 @@
+// Creates the steps of a deploy, in order.
+import type { Step } from '../../../engine/step.ts';
+import type { DeployRun, DeployTarget } from '../deploy-run.ts';
+import { converge } from './converge.ts';
+import { buildImages, pullImages } from './images.ts';
+import { materialize } from './materialize.ts';
+import { mintSecrets } from './mint-secrets.ts';
+import { record } from './record.ts';
+import { createFinishHooksStep, createHooksStep } from './run-hooks.ts';
+import { settle } from './settle.ts';
+
+export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
+  const { timeoutMs } = run.deps.settings;
+  const getTimeout = (stack: string): number => run.stacks.get(stack)?.stack.timeoutMs ?? timeoutMs;
+  const maxTimeoutMs = Math.max(timeoutMs, ...[...run.stacks.keys()].map(getTimeout));
+  return [
+    createFinishHooksStep(run),
+    mintSecrets(run),
+    pullImages(run),
+    materialize(run),
+    buildImages(run),
+    createHooksStep(run, 'before'),
+    converge(run, maxTimeoutMs),
+    settle(run, getTimeout),
+    createHooksStep(run, 'after'),
+    record(run),
+  ];
+}

@@ -1,0 +1,116 @@
+// The deploy steps that run pre and post hooks and finish interrupted hook runs.
+
+import { describeAction } from '../../../core/hook/action.ts';
+import type { Step } from '../../../engine/step.ts';
+import { unquiesceStack } from '../../backup/quiesce.ts';
+import { getAttemptOperation } from '../../hooks/completed-phases.ts';
+import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
+import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
+import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
+import { runPhase } from '../../hooks/run-phase.ts';
+import { isSuspended } from '../../hooks/supersede.ts';
+import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+
+/** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
+export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
+  const { store } = run.deps;
+  const loadDuePhases = async (ctx: Parameters<typeof getEvaluation>[1], name: string) => {
+    // The due phases depend on the stored attempt, so there is no need to observe the engine again.
+    const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, name);
+    return { judged: evaluated, phases: findDuePhases(evaluated, store.attempt(name))[when] };
+  };
+  /** The summaries of the phases that ran, by stack name. */
+  const summaries = new Map<string, string[]>();
+  return {
+    name: when === 'before' ? 'pre-hooks' : 'post-hooks',
+    title: when === 'before' ? 'run the hooks before the change' : 'run the hooks after the change',
+    touches: 'runtime',
+    applicable: () => true,
+    async check(ctx, { payload }) {
+      const { judged: evaluated, phases } = await loadDuePhases(ctx, payload.stack);
+      const lines = phases.flatMap((phase) =>
+        renderPhaseActions(evaluated.stack, evaluated.snapshot, phase).actions.map(
+          (action) => `${phase}: ${describeAction(action)}`,
+        ),
+      );
+      return { satisfied: lines.length === 0, ...(lines.length > 0 ? { note: lines.join('\n') } : {}) };
+    },
+    async execute(ctx, { payload }) {
+      const name = payload.stack;
+      const { judged: evaluated, phases } = await loadDuePhases(ctx, name);
+      for (const phase of phases) {
+        ctx.signal.throwIfAborted();
+        const attempt = store.attempt(name);
+        if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
+        const result = await runPhase(
+          run.ctx,
+          { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
+          { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
+          {
+            signal: ctx.signal,
+            ...getSupersededOption(run, name),
+            // Suspension does not stop a restore, because the operator requested it explicitly.
+            isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
+            note: ctx.note,
+          },
+        );
+        if (result) {
+          run.recordHook(name, toHookRecord(result.state));
+          summaries.set(name, [...(summaries.get(name) ?? []), summarizeRun(result.state)]);
+        }
+        if (result?.fault) {
+          clearHookRun(run.ctx, result);
+          throw result.fault;
+        }
+        store.putAttempt({ ...attempt, completedPhases: [...attempt.completedPhases, phase] });
+        if (result) clearHookRun(run.ctx, result);
+      }
+      // The hooks may have kept a manual change to a replica count, so observe again before converging.
+      if (when === 'before' && summaries.has(name)) await getEvaluation(run, { cache: ctx.cache, fresh: true }, name);
+    },
+    async verify(ctx, { payload }) {
+      const { phases } = await loadDuePhases(ctx, payload.stack);
+      return { satisfied: phases.length === 0, note: (summaries.get(payload.stack) ?? []).join('\n') };
+    },
+  };
+}
+
+/** Creates the step that finishes a stack's interrupted hook runs before anything else changes the stack. */
+export function createFinishHooksStep(run: DeployRun): Step<DeployTarget> {
+  return {
+    name: 'finish-hooks',
+    title: 'finish the hooks of an interrupted run',
+    touches: 'runtime',
+    applicable: (_ctx, { payload: { stack } }) =>
+      describeUnfinishedWork(run.ctx, stack).length > 0 || run.interruptedHooks?.has(stack) === true,
+    check(_ctx, { payload }) {
+      const lines = [...describeUnfinishedWork(run.ctx, payload.stack)];
+      if (run.interruptedHooks?.has(payload.stack)) lines.push('a hook phase failed because the controller crashed');
+      return { satisfied: lines.length === 0, ...(lines.length === 0 ? {} : { note: lines.join('\n') }) };
+    },
+    async execute(ctx, { payload }) {
+      const resumed = await resumeInterruptedHooks(run.ctx, [payload.stack], {
+        signal: ctx.signal,
+        note: ctx.note,
+        ended: (stack, hook) => run.recordHook(stack, hook),
+        newest: () => run.stacks.get(payload.stack)?.snapshot ?? null,
+      });
+      await unquiesceStack(run.ctx, payload.stack, ctx.signal);
+      // Replica counts have been restored, so evaluate the stack again.
+      setEvaluation(run, ctx, await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack));
+      // A phase that failed because of the crash fails this attempt too, since its jobs may not be safe to repeat.
+      const attempt = run.deps.store.attempt(payload.stack);
+      const crashFault =
+        attempt &&
+        resumed.map((result) => getUnreportedFault(result, attempt.digest, getAttemptOperation(attempt))).find(Boolean);
+      const fault = crashFault ?? run.interruptedHooks?.get(payload.stack);
+      if (fault) throw fault;
+    },
+  };
+}
+
+function getSupersededOption(run: DeployRun, name: string): { superseded?: AbortSignal } {
+  const superseded = run.superseded?.get(name);
+  return superseded ? { superseded } : {};
+}

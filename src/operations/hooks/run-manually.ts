@@ -1,0 +1,127 @@
+// Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { HookPhase } from '../../core/hook/phase.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { stackNotDeployedFault, unknownStackFault } from '../../core/spec/unknown-stack.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../context.ts';
+import { acquireLeases } from '../leases.ts';
+import { isInInventory } from '../lifecycle/inventory.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { listUnfinishedRestores } from '../restore/restore-record.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { computeHooksDigest } from './hooks-digest.ts';
+import { type HookSubject, tryLoadDeployedSubject } from './load-revision.ts';
+import { resumeInterruptedHooks } from './resume-interrupted.ts';
+import { clearHookRun, toHookRecord } from './run-history.ts';
+import { type PhaseOptions, runPhase } from './run-phase.ts';
+
+/**
+ * Uses the deployed revision, or `snapshot` if the first deploy failed. Returns null if the phase has no actions.
+ * Throws NOT_FOUND if no deploy was ever started, because the actions would have nothing to work on.
+ */
+export async function runHookManually(
+  ctx: OperationContext,
+  snapshot: FleetSnapshot,
+  name: string,
+  phase: HookPhase,
+  options: PhaseOptions,
+): Promise<HookRecord | null> {
+  const { deps } = ctx;
+  const { store, clock } = deps;
+  const applied = store.applied(name);
+  const declared = snapshot.fleet.stacks.get(name);
+  if (!applied && !declared) {
+    const broken = snapshot.fleet.broken.get(name);
+    throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
+  }
+  if (!isInInventory(store, name)) throw stackNotDeployedFault(name);
+  const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
+  if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
+  const leases = acquireLeases(deps, [name]);
+  try {
+    await resumeInterruptedHooks(ctx, [name], options);
+    const subject = applied
+      ? await loadSubject(ctx, applied, snapshot, options.signal)
+      : await resolveDeclaredSubject(ctx, declared!, snapshot, options.signal, true);
+    const run: RunRecord = {
+      id: clock.id(),
+      stack: name,
+      operation: phase === 'test' ? 'test' : 'hook',
+      trigger: 'cli',
+      revision: subject.snapshot.revision.commit,
+      digest: subject.resolved.desired.digest,
+      startedAtMs: clock.nowMs(),
+      endedAtMs: 0,
+      outcome: 'running',
+      message: '',
+      changes: [],
+    };
+    store.putRun(run);
+    const finishRun = (outcome: RunRecord['outcome'], message: string, hooks: readonly HookRecord[]): void =>
+      store.putRun({ ...run, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message), hooks });
+    let result: Awaited<ReturnType<typeof runPhase>>;
+    try {
+      const identity = { operation: 'by-hand', phase, attempt: run.startedAtMs };
+      result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, options);
+    } catch (error) {
+      finishRun('failed', asFault(error, 'HOOK_FAILED').message, []);
+      throw error;
+    }
+    if (!result) {
+      finishRun('succeeded', 'the phase has no actions', []);
+      return null;
+    }
+    const record = toHookRecord(result.state);
+    const outcome = result.fault ? (result.fault.code === 'CANCELLED' ? 'cancelled' : 'failed') : 'succeeded';
+    finishRun(outcome, result.fault?.message ?? '', [record]);
+    clearHookRun(ctx, result);
+    if (result.fault) throw result.fault;
+    return record;
+  } finally {
+    leases.release();
+  }
+}
+
+/**
+ * Loads the deployed revision. If its commit is lost, the current declaration is used, provided that it is identical.
+ */
+async function loadSubject(
+  ctx: OperationContext,
+  applied: Applied,
+  snapshot: FleetSnapshot,
+  signal: AbortSignal,
+): Promise<HookSubject> {
+  const subject = await tryLoadDeployedSubject(ctx, applied, signal);
+  if (!('lost' in subject)) return subject;
+  const stack = snapshot.fleet.stacks.get(applied.stack);
+  if (stack) {
+    const declared = await resolveDeclaredSubject(ctx, stack, snapshot, signal, false);
+    const isSame =
+      declared.resolved.desired.digest === applied.desired.digest && computeHooksDigest(stack) === applied.hooks;
+    if (isSame) return declared;
+  }
+  const help =
+    stack || snapshot.fleet.broken.has(applied.stack)
+      ? `run \`windlass apply --stack ${applied.stack}\` to deploy the current revision, then run its hooks`
+      : 'git no longer declares the stack: run `windlass prune` to remove it without running its hooks';
+  throw new Fault('GIT_OBJECT_MISSING', `cannot run hooks of ${applied.stack}: ${subject.lost}`, {
+    data: { cure: help },
+  });
+}
+
+async function resolveDeclaredSubject(
+  ctx: OperationContext,
+  stack: LoadedStack,
+  snapshot: FleetSnapshot,
+  signal: AbortSignal,
+  mint: boolean,
+): Promise<HookSubject> {
+  return {
+    stack,
+    snapshot,
+    resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint }),
+    runningRevision: 'this',
+  };
+}

@@ -1,0 +1,176 @@
+// Validates the services, networks and volumes that hooks and jobs refer to against the resolved Compose project.
+import { flattenActions, type HookAction } from '../../core/hook/action.ts';
+import type { ContainerJob } from '../../core/hook/job.ts';
+import { parseJobMount } from '../../core/hook/mount.ts';
+import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
+import { checkRenderedHooks, renderHooks } from '../../core/render/hooks.ts';
+import { type Diagnostic, sortDiagnostics } from '../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
+import { unknownServiceDiagnostic } from '../../core/spec/validate/check-hooks.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { type HookField, locateHookField } from './locate-field.ts';
+
+const cache = new WeakMap<
+  Desired,
+  { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
+>();
+
+/** A diagnostic whose file position has not been looked up yet. */
+type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: HookField };
+
+/** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
+export async function validateHooks(
+  deps: Dependencies,
+  stack: LoadedStack,
+  snapshot: FleetSnapshot,
+  desired: Desired,
+): Promise<readonly Diagnostic[]> {
+  if (Object.keys(stack.hooks).length === 0) return [];
+  const applied = deps.store.applied(stack.name);
+  const cached = cache.get(desired);
+  const atMs = applied?.atMs ?? 0;
+  if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
+  const diagnostics = [
+    ...checkRenderedHooks(stack, snapshot.fleet.stacks),
+    ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })),
+  ];
+  cache.set(desired, { stack, atMs, diagnostics });
+  return diagnostics;
+}
+
+/**
+ * Reports invalid references, but not template errors. If `deployed` is null, the deployed state is unknown. An unknown
+ * service in a pre phase is then only a warning, because the deployed revision may still have it.
+ */
+export async function validateHookReferences(
+  deps: Pick<Dependencies, 'source' | 'settings'>,
+  stack: LoadedStack,
+  snapshot: FleetSnapshot,
+  desired: Desired,
+  deployed: { readonly applied: Applied | null } | null,
+): Promise<readonly Diagnostic[]> {
+  const applied = deployed?.applied ?? null;
+  const diagnostics = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
+    flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
+      validateAction(phase, action, desired, applied, deployed === null && isPrePhase(phase) ? 'warning' : 'error').map(
+        (diagnostic) => ({ ...diagnostic, where: `${phase}, action ${action.id} (${action.name})` }),
+      ),
+    ),
+  );
+  const located = diagnostics.map(async ({ spot, where, ...diagnostic }): Promise<Diagnostic> => {
+    const place = await locateHookField(deps, stack, snapshot, spot);
+    return place === null
+      ? { ...diagnostic, summary: `${where}: ${diagnostic.summary}`, place: stack.place, stack: stack.name }
+      : { ...diagnostic, place, stack: stack.name };
+  });
+  // Sorting also removes duplicates, so a job used in several phases is reported once.
+  return sortDiagnostics(await Promise.all(located));
+}
+
+function validateAction(
+  phase: HookPhase,
+  action: HookAction,
+  desired: Desired,
+  applied: Applied | null,
+  severity: Diagnostic['severity'],
+): readonly UnlocatedDiagnostic[] {
+  const diagnostics: UnlocatedDiagnostic[] = [];
+  const services = desired.services.map((service) => service.name);
+  const checkService = (
+    service: string,
+    validNames: readonly string[],
+    spot: HookField,
+    level: Diagnostic['severity'],
+  ): void => {
+    if (!validNames.includes(service))
+      diagnostics.push({ ...unknownServiceDiagnostic(service, validNames, undefined, level), spot });
+  };
+  const locateInAction = (path: HookField['path'], of: HookField['of'] = 'value'): HookField => ({
+    in: 'action',
+    phase,
+    id: action.id,
+    path,
+    of,
+  });
+  // A pre phase runs while the previously deployed services still exist.
+  const deployed = isPrePhase(phase) ? (applied?.desired.services.map((service) => service.name) ?? []) : [];
+  const allServices = [...new Set([...services, ...deployed])];
+  switch (action.kind) {
+    case 'scale':
+      for (const [service, target] of Object.entries(action.targets)) {
+        const spot = locateInAction(['scale', service], 'key');
+        checkService(service, allServices, spot, severity);
+        if (typeof target === 'number' && target > 0 && isOneShot(service, desired, applied) === true)
+          diagnostics.push({
+            severity: 'error',
+            code: 'ONE_SHOT_SCALED',
+            summary: `\`${service}\` is a one-shot service: scaling it to ${target} would run it again`,
+            detail: 'expected 0, "ref+hook://previous" or a service that keeps running',
+            help: 'use a job for work that must run again',
+            spot,
+          });
+      }
+      break;
+    case 'wait-healthy':
+      // If a single service is written without a list, the position falls back to the whole value.
+      for (const [index, service] of (action.services ?? []).entries())
+        checkService(service, allServices, locateInAction(['wait-healthy', index]), severity);
+      break;
+    case 'exec':
+      checkService(action.service, allServices, locateInAction(['exec', 'service']), severity);
+      break;
+    case 'job': {
+      const { job } = action;
+      const spot: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
+      if (job.context === 'exec') checkService(job.service, allServices, spot, severity);
+      // A job container is created from the new revision, so its service must exist there.
+      if (job.context === 'container') {
+        if (job.service !== null) checkService(job.service, services, spot, 'error');
+        diagnostics.push(...validateJobResources(job, desired));
+      }
+      break;
+    }
+    default:
+  }
+  return diagnostics;
+}
+
+/** A service is one-shot if it is declared so, or if it exited successfully when deployed. Returns null if unknown. */
+export function isOneShot(service: string, desired: Desired, applied: Applied | null): boolean | null {
+  const declared = desired.services.find((candidate) => candidate.name === service)?.oneShot ?? null;
+  const role = applied && Object.hasOwn(applied.roles, service) ? applied.roles[service] : undefined;
+  return declared ?? (role === undefined ? null : role === 'completed');
+}
+
+/** Reports the networks and volumes that a job uses but the project does not declare. */
+function validateJobResources(job: ContainerJob, desired: Desired): readonly UnlocatedDiagnostic[] {
+  const diagnostics: UnlocatedDiagnostic[] = [];
+  const checkResource = (
+    kind: 'network' | 'volume',
+    name: string,
+    declared: readonly string[],
+    index: number,
+  ): void => {
+    if (declared.includes(name)) return;
+    diagnostics.push({
+      severity: 'error',
+      code: kind === 'network' ? 'NETWORK_UNKNOWN' : 'VOLUME_UNKNOWN',
+      summary: `unknown ${kind} \`${name}\``,
+      detail: declared.length > 0 ? `expected one of ${formatNameList(declared)}` : `the project declares no ${kind}s`,
+      ...didYouMean(name, declared),
+      spot: { in: 'job', job: job.name, path: [`${kind}s`, index], of: 'value' },
+    });
+  };
+  const networks = desired.networks.map((network) => network.key);
+  for (const [index, network] of (job.networks ?? []).entries()) checkResource('network', network, networks, index);
+  const volumes = desired.volumes.map((volume) => volume.key);
+  for (const [index, text] of (job.volumes ?? []).entries()) {
+    const mount = parseJobMount(text);
+    if (mount?.kind === 'volume' && mount.source !== '') checkResource('volume', mount.source, volumes, index);
+  }
+  return diagnostics;
+}

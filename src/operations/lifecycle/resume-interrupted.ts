@@ -1,0 +1,36 @@
+// Recovers a stack after a crash, before any other work on it: resumes its interrupted hooks and restarts its quiesced
+// services.
+
+import { listQuiescedStacks, unquiesceStack } from '../backup/quiesce.ts';
+import type { OperationContext } from '../context.ts';
+import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
+import { acquireLeases } from '../leases.ts';
+
+/** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
+export const listInterruptedStacks = (ctx: OperationContext): readonly string[] => [
+  ...new Set([...listStacksWithUnfinishedHooks(ctx), ...listQuiescedStacks(ctx)]),
+];
+
+type Options = Omit<Parameters<typeof resumeInterruptedHooks>[2], 'ended'>;
+
+/**
+ * Calls `onResumed` for each hook phase that it finishes. Throws LOCK_HELD if the stack is locked, and RESTORE_FAILED
+ * if its replica counts cannot be restored.
+ */
+export async function resumeInterruptedWork(
+  ctx: OperationContext,
+  stack: string,
+  { onResumed, ...options }: Options & { readonly onResumed: (phase: ResumedHookRun) => void },
+): Promise<void> {
+  const leases = acquireLeases(ctx.deps, [stack], undefined, { outermost: true });
+  try {
+    for (const phase of await resumeInterruptedHooks(ctx, [stack], options)) onResumed(phase);
+    await unquiesceStack(ctx, stack, options.signal);
+  } finally {
+    leases.release();
+  }
+}
+
+export const formatResumedPhase = ({ outcome, state }: ResumedHookRun): string =>
+  `resumed the interrupted ${state.run.phase} hooks: ${outcome}`;

@@ -1,0 +1,149 @@
+// Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
+// Scaling deploys nothing, so it refuses a service that differs from git in any other way.
+import type { Cause } from '../../core/diff/change.ts';
+import { hasComposeHooks, listProjectContainers } from '../../core/diff/containers.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { formatChange } from '../../core/plan/format.ts';
+import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import type { Desired, DesiredService } from '../../core/state/desired.ts';
+import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../context.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { withHooks } from '../hooks/run-phase.ts';
+import { isOneShot } from '../hooks/validate-references.ts';
+import { acquireLeases } from '../leases.ts';
+import { selectActiveHold } from '../reconcile/active-holds.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { withReplicaCounts } from '../resolve/replica-counts.ts';
+import { isInInventory } from './inventory.ts';
+
+const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
+
+export interface ScaledService {
+  readonly service: string;
+  readonly before: number;
+  readonly after: number;
+}
+
+/** Before changing anything, throws USAGE if a service cannot be scaled and NOT_FOUND if the stack is not deployed. */
+export async function scaleStack(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  replicas: ReadonlyMap<string, number>,
+  signal: AbortSignal,
+): Promise<readonly ScaledService[]> {
+  const { deps, observer } = ctx;
+  const { desired } = evaluated.resolved;
+  // A Compose project of this name may exist without being managed by Windlass.
+  if (!isInInventory(deps.store, evaluated.name)) throw stackNotDeployedFault(evaluated.name);
+  for (const service of replicas.keys()) requireService(desired, evaluated.name, service);
+  const hold = selectActiveHold(evaluated.stack, deps.store.holds(evaluated.name), deps.clock.nowMs());
+  if (hold?.kind !== 'suspended')
+    throw new Fault(
+      'USAGE',
+      `cannot scale stack ${evaluated.name}: the controller would revert the change. Commit \`replicas\` in its stack.yaml (or deploy.replicas in its Compose file), or run \`windlass suspend ${evaluated.name}\` first`,
+    );
+  for (const [service, count] of replicas) assertScalable(evaluated, service, count);
+
+  const leases = acquireLeases(deps, [evaluated.name], undefined, { outermost: true });
+  const { store, clock } = deps;
+  const revision = evaluated.snapshot.revision.commit;
+  const scaled: ScaledService[] = [];
+  const hooks: HookRecord[] = [];
+  // Once this is set, an error in storing the result must not mark the run as failed.
+  let isDone = false;
+  const record: RunRecord = {
+    id: clock.id(),
+    stack: evaluated.name,
+    operation: 'scale',
+    trigger: 'cli',
+    revision,
+    digest: desired.digest,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    outcome: 'running',
+    message: '',
+    changes: [],
+  };
+  const saveRun = (end: Partial<RunRecord> = {}): void =>
+    store.putRun({ ...record, hooks, changes: scaled.map(formatScaled), ...end });
+  try {
+    saveRun();
+    await resumeInterruptedHooks(ctx, [evaluated.name], { signal });
+    const ended = (hook: HookRecord): void => {
+      hooks.push(hook);
+      saveRun();
+    };
+    const options = { signal, attempt: record.startedAtMs, ended };
+    await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, scaleAll);
+    isDone = true;
+    saveRun({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
+    store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: evaluated.name,
+      level: 'info',
+      reason: 'ScaledByHand',
+      message: scaled.map(formatScaled).join(', '),
+      revision,
+    });
+    return scaled;
+
+    async function scaleAll(): Promise<void> {
+      // Observe after the pre hooks, because they may have changed the replica count.
+      const index = await observer.observe([evaluated.name]);
+      for (const [service, after] of replicas) {
+        signal.throwIfAborted();
+        const containers = listProjectContainers(index, desired.project)
+          .filter((container) => container.service === service && !container.oneOff)
+          .sort((a, b) => a.number - b.number);
+        // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
+        const needsCompose = hasComposeHooks(requireService(desired, evaluated.name, service));
+        if (!needsCompose) for (const extra of containers.slice(after)) await deps.engine.remove(extra.id, signal);
+        if (containers.length < after || (needsCompose && containers.length > after))
+          await deps.engine.up({
+            project: desired.project,
+            projectDir: desired.projectDir,
+            model: withReplicaCounts(await evaluated.resolved.model(signal), new Map([[service, after]])),
+            services: [service],
+            forceRecreate: false,
+            signal,
+          });
+        scaled.push({ service, before: containers.length, after });
+      }
+    }
+  } catch (error) {
+    if (isDone) throw error;
+    const { code, message } = asFault(error, 'ENGINE_REFUSED');
+    const outcome = code === 'CANCELLED' || signal.aborted ? 'cancelled' : 'failed';
+    saveRun({ endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
+    throw error;
+  } finally {
+    leases.release();
+  }
+}
+
+const formatScaled = ({ service, before, after }: ScaledService): string => `${service}: ${before} → ${after}`;
+
+function requireService({ services }: Desired, stack: string, service: string): DesiredService {
+  const spec = services.find((candidate) => candidate.name === service);
+  if (spec) return spec;
+  throw new Fault(
+    'USAGE',
+    `stack ${stack} has no service ${service}; its services are ${services.map((candidate) => candidate.name).join(', ')}`,
+  );
+}
+
+function assertScalable(evaluated: EvaluatedStack, service: string, count: number): void {
+  const spec = requireService(evaluated.resolved.desired, evaluated.name, service);
+  if (spec.containerName !== null && count > 1)
+    throw new Fault('USAGE', `cannot scale service ${service} above 1: it sets container_name`);
+  if (count > 0 && isOneShot(service, evaluated.resolved.desired, evaluated.applied) === true)
+    throw new Fault('USAGE', `cannot scale service ${service}: it is a one-shot service and would run again`);
+  const others = evaluated.diff.changes.filter(
+    (change) => change.service === service && !REPLICA_CAUSES.has(change.cause),
+  );
+  if (others.length > 0)
+    throw new Fault('USAGE', `cannot scale service ${service}: it differs from git in more than its replica count`, {
+      data: { stack: evaluated.name, differs: others.map(formatChange) },
+    });
+}

@@ -1,0 +1,118 @@
+// Removes a stack's containers and networks. Volumes are kept and recorded as orphaned, and files that services wrote
+// are kept too.
+// Only hooks need the deployed commit. If it is lost, the uninstall runs without them and emits a warning.
+
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { asFault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { Written } from '../../ports/files.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { trackUninstallPhases } from '../hooks/completed-phases.ts';
+import { tryLoadDeployedSubject } from '../hooks/load-revision.ts';
+import { getUnreportedFault, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { withHooks } from '../hooks/run-phase.ts';
+import { acquireLeases } from '../leases.ts';
+import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
+import { removePlaintext } from '../sops/plaintext.ts';
+import { clearInstalling } from './inventory.ts';
+
+export interface OrphanedVolume {
+  readonly volume: string;
+  readonly stack: string;
+  readonly sinceMs: number;
+}
+
+/** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
+export async function uninstall(
+  ctx: OperationContext,
+  applied: Applied,
+  trigger: string,
+  signal: AbortSignal,
+): Promise<RunRecord> {
+  const { deps, observer } = ctx;
+  const { engine, store, clock } = deps;
+  const leases = acquireLeases(deps, [applied.stack], undefined, { outermost: true });
+  const index = await observer.observe('known').catch((error) => {
+    leases.release();
+    throw error;
+  });
+  let serviceFiles: Written = {};
+  const hooks: HookRecord[] = [];
+  const record: RunRecord = {
+    id: clock.id(),
+    stack: applied.stack,
+    operation: 'uninstall',
+    trigger,
+    revision: applied.revision,
+    digest: applied.desired.digest,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    outcome: 'running',
+    message: '',
+    changes: listProjectContainers(index, applied.project).map(
+      (container) => `remove ${container.service} (${container.name})`,
+    ),
+  };
+  try {
+    store.putRun(record);
+    const resumed = await resumeInterruptedHooks(ctx, [applied.stack], { signal });
+    const interrupted = resumed
+      .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))
+      .find(Boolean);
+    if (interrupted) throw interrupted;
+    const completed = trackUninstallPhases(store, applied.stack);
+    const subject = applied.hooks ? await tryLoadDeployedSubject(ctx, applied, signal) : null;
+    const message = subject !== null && 'lost' in subject ? describeLostHooks(subject.lost) : '';
+    if (subject !== null && !('lost' in subject)) {
+      const ended = (hook: HookRecord): void => {
+        hooks.push(hook);
+        store.putRun({ ...record, hooks });
+      };
+      const options = { signal, attempt: record.startedAtMs, ended, completed };
+      await withHooks(ctx, subject, 'uninstall', options, removeResources);
+    } else await removeResources();
+    completed.clear();
+    if (message !== '') emitWarning('HooksLost', message);
+    const finished: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
+    store.deleteStack(applied.stack);
+    if (Object.keys(serviceFiles).length > 0) store.putWritten(applied.stack, serviceFiles);
+    clearInstalling(store, applied.stack);
+    store.putRun(finished);
+    return finished;
+  } catch (error) {
+    const fault = asFault(error, 'ENGINE_REFUSED');
+    const message = deps.redact(fault.message);
+    store.putRun({ ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'failed', message });
+    throw fault;
+  } finally {
+    leases.release();
+  }
+
+  function emitWarning(reason: string, message: string): void {
+    const { stack, revision } = applied;
+    store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason, message, revision });
+  }
+
+  async function removeResources(): Promise<void> {
+    // Observe after the pre hooks, because a job may have created a volume.
+    const { observed } = await observer.observe('known');
+    for (const volume of observed.volumes)
+      if (volume.project === applied.project)
+        store.putValue(`orphaned/${volume.name}`, {
+          volume: volume.name,
+          stack: applied.stack,
+          sinceMs: clock.nowMs(),
+        } satisfies OrphanedVolume);
+    await engine.down(applied.project, signal);
+    await removePlaintext(deps, applied.stack);
+    serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
+  }
+}
+
+export const describeLostHooks = (reason: string): string => `cannot run the stack's hooks: ${reason}`;
+
+export function listOrphanedVolumes(deps: Pick<Dependencies, 'store'>): readonly OrphanedVolume[] {
+  return [...deps.store.values('orphaned/').values()] as OrphanedVolume[];
+}

@@ -1,0 +1,99 @@
+// Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { listUnfinishedRestores, type RestoreRecord } from '../restore/restore-record.ts';
+import { acceptedKey } from '../source/accept-revision.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { isUnexpired, selectActiveHold } from './active-holds.ts';
+import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
+import { isCreatedByRequest } from './request-stacks.ts';
+
+/** A caller that checks many stacks can load `unfinished` once and pass it in. */
+export function findCurrentHold(
+  deps: Dependencies,
+  stack: LoadedStack,
+  unfinished: readonly RestoreRecord[] = listUnfinishedRestores(deps),
+): Hold | null {
+  const { store, clock } = deps;
+  const restoring = unfinished.find(({ plan }) => plan.target === stack.name);
+  if (restoring)
+    return {
+      kind: 'held',
+      reason: `the restore ${restoring.id} is not finished`,
+      sinceMs: restoring.startedAtMs,
+      untilMs: 0,
+      service: '',
+    };
+  return selectActiveHold(stack, store.holds(stack.name), clock.nowMs());
+}
+
+/**
+ * Deletes the holds that the accepted commit ends, so that reverting the commit does not bring them back. If a stack
+ * was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does not deploy
+ * over the restored data.
+ */
+export function updateRestoreHolds({ store, source }: Dependencies, { fleet, revision }: FleetSnapshot): void {
+  // Only the accepted commit may bind or end a hold.
+  if (store.value(acceptedKey(source.spec.name)) !== revision.commit) return;
+  for (const [name, holds] of store.allHolds()) {
+    const declared = fleet.stacks.get(name)?.sourceDigest;
+    if (declared === undefined) continue;
+    for (const hold of holds)
+      if (hold.whileDeclared === undefined) {
+        if (!isRestoredHold(hold)) continue;
+        const reason = `${hold.reason}; to deploy the version in git, commit a change to the stack or run \`windlass resume ${name}\``;
+        store.putHold(name, { ...hold, reason, whileDeclared: declared });
+      } else if (hold.whileDeclared !== declared) store.deleteHold(name, hold.kind, hold.service);
+  }
+}
+
+/** Lists the holds that are in effect, using only the stored state. */
+export function listVisibleHolds({ store, clock }: Dependencies, stack: string): readonly Hold[] {
+  const applied = store.applied(stack);
+  return store.holds(stack).filter(
+    (hold) =>
+      isUnexpired(hold, clock.nowMs()) &&
+      // A restore hold has no effect on a stack that git does not declare.
+      !(
+        hold.whileDeclared === undefined &&
+        isRestoredHold(hold) &&
+        applied !== null &&
+        isCreatedByRequest(store, applied)
+      ),
+  );
+}
+
+/** The stacks that approved requests are about to restore from an archive. */
+export interface PendingRestores {
+  /** For each stack, the ID of the request that is queued, scheduled or running. */
+  readonly stacks: ReadonlyMap<string, string>;
+  /**
+   * For each stack, the ID of a request that will no longer restore it: it expired or was rejected, withdrawn, changed
+   * or deleted.
+   */
+  readonly abandoned: ReadonlyMap<string, string>;
+  /** Why the pending restores could not be determined, or null if they could. */
+  readonly unknown: string | null;
+}
+
+export const NO_PENDING_RESTORES: PendingRestores = { stacks: new Map(), abandoned: new Map(), unknown: null };
+
+/** Returns the hold that delays a stack's first deploy until its data is restored, or null if it may be deployed. */
+export function findPendingRestoreHold(
+  { store, clock }: Dependencies,
+  { stacks, abandoned: lost, unknown }: PendingRestores,
+  stack: string,
+): Hold | null {
+  if (store.applied(stack) !== null || store.attempt(stack) !== null) return null;
+  const request = stacks.get(stack);
+  const abandonedRequest = lost.get(stack);
+  if (request === undefined && abandonedRequest === undefined && unknown === null) return null;
+  if (request === undefined && abandonedRequest !== undefined)
+    return createUnrestoredHold(abandonedRequest, stack, clock.nowMs());
+  const reason =
+    request !== undefined
+      ? `waiting for request ${request} to restore the stack from an archive`
+      : `cannot determine whether a restore of the stack is pending: ${unknown}`;
+  return { kind: 'held', reason, sinceMs: clock.nowMs(), untilMs: 0, service: '' };
+}

@@ -1,0 +1,47 @@
+// The result of evaluating a stack: its diff and health, or the reason why it cannot be deployed.
+import type { StackDiff } from '../../core/diff/change.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Fault } from '../../core/fault.ts';
+import type { Dependency } from '../../core/plan/dependencies.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Applied, Attempt } from '../../core/state/applied.ts';
+import type { Health } from '../../core/status/health.ts';
+import type { Resolved } from '../resolve/resolver.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+
+export interface EvaluatedStack {
+  readonly kind: 'judged';
+  readonly name: string;
+  readonly stack: LoadedStack;
+  readonly snapshot: FleetSnapshot;
+  readonly resolved: Resolved;
+  readonly index: ObservedIndex;
+  readonly diff: StackDiff;
+  readonly health: Health;
+  readonly applied: Applied | null;
+  readonly attempt: Attempt | null;
+  /** The stacks to deploy before this one. */
+  readonly dependencies: readonly Dependency[];
+  /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
+  readonly rolledBackFrom: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
+}
+
+export type StackEvaluation =
+  | EvaluatedStack
+  | { readonly kind: 'invalid'; readonly name: string; readonly diagnostics: readonly Diagnostic[] }
+  | {
+      readonly kind: 'refused';
+      readonly name: string;
+      readonly stack: LoadedStack | null;
+      readonly fault: Fault;
+      readonly evaluated: EvaluatedStack | null;
+    };
+
+/** Lists the stacks that have changes, including those whose deploy is currently blocked. */
+export const listChangedStacks = (evaluations: readonly StackEvaluation[]): readonly EvaluatedStack[] =>
+  evaluations.flatMap((evaluation) => {
+    const evaluated =
+      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+    return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
+  });

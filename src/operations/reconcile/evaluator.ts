@@ -1,0 +1,234 @@
+// Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
+
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { DiffInput, Reloaded } from '../../core/diff/context.ts';
+import { diffStack } from '../../core/diff/diff.ts';
+import { listReloadMounts } from '../../core/diff/mounts.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import {
+  hasMissingResources,
+  inferDependencies,
+  listDeclaredDependencies,
+  listRequiredStacks,
+} from '../../core/plan/dependencies.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { assessHealth } from '../../core/status/health.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { validateHooks } from '../hooks/validate-references.ts';
+import { findConflictFault } from '../mounted-files/conflicts.ts';
+import { loadOwnership } from '../mounted-files/ownership.ts';
+import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
+import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { getTreeDir, withoutOmittedFiles } from '../resolve/paths.ts';
+import type { Resolved, Resolver } from '../resolve/resolver.ts';
+import { rediscoverGeneration } from '../restore/data-generations.ts';
+import { findForbiddenChange } from '../runtime/converge.ts';
+import { findDamagedPlaintext } from '../sops/plaintext.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './port-and-name-conflicts.ts';
+import { checkStrandedData } from './stranded-data.ts';
+
+export const editedKey = (stack: string): string => `edited/${stack}`;
+export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
+
+export class StackEvaluator {
+  readonly #deps: Dependencies;
+  readonly #resolver: Resolver;
+  /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
+  readonly #projects = new WeakMap<LoadedStack, Desired>();
+
+  constructor(deps: Dependencies, resolver: Resolver) {
+    this.#deps = deps;
+    this.#resolver = resolver;
+  }
+
+  /**
+   * Evaluates the named stacks against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
+   * or names.
+   */
+  async evaluate(
+    names: readonly string[],
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    outgoing: OutgoingStacks = NO_OUTGOING_STACKS,
+    isAbsent: (stack: LoadedStack) => boolean = () => false,
+  ): Promise<readonly StackEvaluation[]> {
+    const evaluations = this.#addInferredDependencies(
+      await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index))),
+      snapshot,
+      index,
+    );
+    const conflicts = findClaimConflicts(
+      evaluations.filter(
+        (evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged' && !isAbsent(evaluation.stack),
+      ),
+      index,
+      outgoing,
+    );
+    const dataFaults = new Map<string, Fault>();
+    for (const evaluation of evaluations) {
+      const fault =
+        evaluation.kind === 'judged'
+          ? ((await checkStrandedData(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
+          : null;
+      if (fault) dataFaults.set(evaluation.name, fault);
+    }
+    const blocked = new Set(
+      evaluations.filter((evaluation) => evaluation.kind !== 'judged').map((evaluation) => evaluation.name),
+    );
+    for (const name of [...conflicts.keys(), ...dataFaults.keys()]) blocked.add(name);
+    return evaluations.map((evaluation) => {
+      if (evaluation.kind !== 'judged' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
+        return evaluation;
+      const fault =
+        findForbiddenChange(evaluation) ??
+        dataFaults.get(evaluation.name) ??
+        conflicts.get(evaluation.name) ??
+        checkDependencies(evaluation, blocked);
+      return fault
+        ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
+        : evaluation;
+    });
+  }
+
+  #addInferredDependencies(
+    results: readonly StackEvaluation[],
+    { fleet }: FleetSnapshot,
+    index: ObservedIndex,
+  ): readonly StackEvaluation[] {
+    const evaluated = results.filter((result) => result.kind === 'judged');
+    for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
+    if (!evaluated.some(({ resolved }) => hasMissingResources(resolved.desired, index))) return results;
+    const projects = [...fleet.stacks.values()].flatMap((stack) => this.#projects.get(stack) ?? []);
+    const inferred = inferDependencies(fleet.stacks, projects, index);
+    return results.map((result) =>
+      result.kind === 'judged'
+        ? { ...result, dependencies: [...result.dependencies, ...(inferred.get(result.name) ?? [])] }
+        : result,
+    );
+  }
+
+  /** Only a deploy writes files, so a stack that is in sync is not inspected. */
+  async #findFileConflict(stack: EvaluatedStack): Promise<Fault | null> {
+    const { diff, attempt, applied, resolved } = stack;
+    const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
+    return isInSync ? null : findConflictFault(this.#deps, stack);
+  }
+
+  async evaluateStack(
+    name: string,
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    signal?: AbortSignal,
+  ): Promise<StackEvaluation> {
+    const broken = snapshot.fleet.broken.get(name);
+    if (broken) return { kind: 'invalid', name, diagnostics: broken };
+    const stack = snapshot.fleet.stacks.get(name);
+    if (!stack)
+      return {
+        kind: 'refused',
+        name,
+        stack: null,
+        fault: new Fault('NOT_FOUND', `stack ${name} is not declared`),
+        evaluated: null,
+      };
+    let resolved: Resolved;
+    try {
+      rediscoverGeneration(this.#deps.store, name, getTreeDir(this.#deps.settings.stateDir, name), index);
+      resolved = await this.#resolver.resolve(stack, snapshot, signal);
+      const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
+      if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
+    } catch (error) {
+      if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
+      return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), evaluated: null };
+    }
+    return { ...(await this.#compare(stack, snapshot, resolved, index)), name };
+  }
+
+  /**
+   * Evaluates the stack against a new observation. It is resolved again only if it had secrets still to be generated.
+   */
+  async reevaluate(evaluated: EvaluatedStack, index: ObservedIndex): Promise<EvaluatedStack> {
+    const { stack, snapshot } = evaluated;
+    const resolved =
+      evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
+    return { ...(await this.#compare(stack, snapshot, resolved, index)), rolledBackFrom: evaluated.rolledBackFrom };
+  }
+
+  /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
+  async mintSecrets(evaluated: EvaluatedStack, signal: AbortSignal): Promise<EvaluatedStack> {
+    const { stack, snapshot } = evaluated;
+    const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
+    return {
+      ...(await this.#compare(stack, snapshot, resolved, evaluated.index)),
+      rolledBackFrom: evaluated.rolledBackFrom,
+    };
+  }
+
+  async #compare(
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+    resolved: Resolved,
+    index: ObservedIndex,
+  ): Promise<EvaluatedStack> {
+    const { store } = this.#deps;
+    const { desired } = resolved;
+    const applied = store.applied(stack.name);
+    const attempt = store.attempt(stack.name);
+    const input: DiffInput = {
+      desired,
+      index,
+      applied,
+      adopt: stack.adopt,
+      attempted: attempt !== null,
+      edited: await this.listEditedFiles({ stack, snapshot, resolved }),
+      reloaded: listReloadMounts(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
+    };
+    return {
+      kind: 'judged',
+      name: stack.name,
+      stack: withoutOmittedFiles(stack, desired),
+      snapshot,
+      resolved,
+      index,
+      diff: diffStack(input),
+      health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
+      applied,
+      attempt,
+      dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
+      rolledBackFrom: null,
+    };
+  }
+
+  /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */
+  async listEditedFiles(subject: ResolvedStack): Promise<readonly string[]> {
+    const stack = subject.stack.name;
+    const { desired } = subject.resolved;
+    const mounted = desired.services.flatMap((service) =>
+      service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
+    );
+    if (mounted.length === 0) return [];
+    const { files, settings, store } = this.#deps;
+    const current = await files.edited({
+      directory: getTreeDir(settings.stateDir, stack),
+      written: store.written(stack),
+      mounted,
+      ownership: await loadOwnership(this.#deps, subject),
+    });
+    // These files are already repaired, but their containers may still see the edited version.
+    const before = (store.value(editedKey(stack)) as readonly string[] | undefined) ?? [];
+    return [...new Set([...current, ...before, ...(await findDamagedPlaintext(this.#deps, desired))])];
+  }
+}
+
+/** Blocks a stack whose dependency cannot be deployed, because it would fail on a missing network or login. */
+function checkDependencies(evaluated: EvaluatedStack, blocked: ReadonlySet<string>): Fault | null {
+  const provider = listRequiredStacks(evaluated.dependencies).find((name) => blocked.has(name));
+  if (provider === undefined || evaluated.diff.situation === 'drift') return null;
+  return new Fault('DEPENDENCY_NOT_READY', `stack ${evaluated.name} depends on ${provider}, which cannot be deployed`, {
+    data: { provider },
+  });
+}

@@ -1,0 +1,47 @@
+// Finds the ports and container names that pass from a pruned stack to a declared one.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import {
+  addressesOverlap,
+  type Claimant,
+  formatPort,
+  indexPortClaims,
+  listDeclaredNames,
+  listDeclaredPorts,
+} from './port-and-name-claims.ts';
+
+export interface Handover {
+  /** The stack that is being pruned. */
+  readonly predecessor: Applied;
+  /** The resource that the successor takes over, such as `port 8080/tcp` or `container name proxy`. */
+  readonly resource: string;
+  readonly successor: string;
+}
+
+/**
+ * Finds the pruned stacks whose port or container name one of `stacks` needs. Each is removed just before its successor
+ * starts, and keeps running if the successor cannot be deployed.
+ */
+export function findHandovers(
+  stacks: readonly Claimant[],
+  index: ObservedIndex,
+  outgoing: readonly Applied[],
+): readonly Handover[] {
+  if (outgoing.length === 0) return [];
+  const taken = indexPortClaims(index, (project) => project);
+  return outgoing.flatMap((predecessor): Handover[] => {
+    const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
+    for (const { name, resolved } of stacks) {
+      for (const { port } of listDeclaredPorts(resolved.desired)) {
+        const claims = taken.get(formatPort(port)) ?? [];
+        if (
+          claims.some((claim) => claim.project === predecessor.project && addressesOverlap(claim.hostIp, port.hostIp))
+        )
+          return [{ predecessor, resource: `port ${formatPort(port)}`, successor: name }];
+      }
+      const wanted = listDeclaredNames(resolved.desired).find((entry) => names.has(entry.name));
+      if (wanted) return [{ predecessor, resource: `container name ${wanted.name}`, successor: name }];
+    }
+    return [];
+  });
+}

@@ -1,0 +1,39 @@
+// The holds that restore and move requests put on stacks.
+import type { Hold } from '../../core/state/applied.ts';
+
+const createHold = (because: Hold['because'] & string, reason: string, sinceMs: number): Hold => ({
+  kind: 'held',
+  reason,
+  sinceMs,
+  untilMs: 0,
+  service: '',
+  because,
+});
+
+/** The hold that a finished restore puts on its stack. */
+export const createRestoredHold = (archive: string, sinceMs: number): Hold =>
+  createHold('restored', `restored from archive ${archive.slice(0, 12)}`, sinceMs);
+
+/**
+ * Whether the hold protects a restored stack from being redeployed from git. It has no effect on an undeclared stack.
+ */
+export const isRestoredHold = ({ because }: Hold): boolean => because === 'restored';
+
+/** The hold that keeps a stack from starting with empty volumes after its restore did not happen. */
+export const createUnrestoredHold = (request: string, stack: string, sinceMs: number): Hold =>
+  createHold(
+    'unrestored',
+    `request ${request} did not restore the stack from its archive; run \`windlass resume ${stack}\` to deploy it without that data`,
+    sinceMs,
+  );
+
+export const isUnrestoredHold = ({ because }: Hold): boolean => because === 'unrestored';
+
+/** The hold that a move puts on the stack's old name. */
+export const createMovingHold = (target: string, request: string, sinceMs: number): Hold =>
+  createHold('moved', `request ${request} is moving the stack to ${target}`, sinceMs);
+
+export const createMovedHold = (target: string, help: string, sinceMs: number): Hold =>
+  createHold('moved', `the stack was moved to ${target}${help === '' ? '' : `: ${help}`}`, sinceMs);
+
+export const isMovedHold = ({ because }: Hold): boolean => because === 'moved';

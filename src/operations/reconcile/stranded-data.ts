@@ -1,0 +1,121 @@
+// Refuses a deploy that would cut a service off from its data, by changing the data's location or its password.
+// The checks are read-only: moving data is left to the operator.
+
+import { join, relative, resolve } from 'node:path';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { checkAdoption } from '../overlay/adoption.ts';
+import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { getGeneration } from '../restore/data-generations.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+
+const MAX_FILES_SHOWN = 5;
+
+const formatFiles = (stranded: readonly string[]): string =>
+  `${stranded.join(', ')}${stranded.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
+
+const isBelow = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
+
+/**
+ * Returns the error that blocks the deploy, or null. It never throws: a check that cannot run blocks the deploy too.
+ */
+export async function checkStrandedData(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
+  // A stack restored from an archive brings its own data and secrets.
+  if (evaluated.diff.changes.length === 0 || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
+  try {
+    return (
+      checkLostSecrets(deps, evaluated) ??
+      (await checkMovedFolder(deps, evaluated)) ??
+      (await checkMovedOverlayData(deps, evaluated)) ??
+      (await checkAdoption(deps, evaluated))
+    );
+  } catch (error) {
+    return asFault(error, 'FILES_FAILED');
+  }
+}
+
+/** A database keeps the password that it was created with, and its container may hold the last copy of it. */
+function checkLostSecrets(
+  { store }: Dependencies,
+  { name, applied, attempt, resolved, index }: EvaluatedStack,
+): Fault | null {
+  const { desired, unminted } = resolved;
+  if (applied || attempt || unminted.length === 0) return null;
+  const [existing] = [
+    ...listProjectContainers(index, desired.project).map((container) => `container ${container.name}`),
+    ...desired.volumes
+      .filter((volume) => index.volumes.get(volume.name)?.project === desired.project)
+      // A recorded uninstall leaves the stack's secrets in the vault, so the missing ones must be new.
+      .filter((volume) => store.value(`orphaned/${volume.name}`) === undefined)
+      .map((volume) => `volume ${volume.name}`),
+  ];
+  if (existing === undefined) return null;
+  const keys = unminted.map(({ key, scopes }) => `${key} of ${scopes[0] ?? 'fleet'}`);
+  return new Fault(
+    'VAULT_SECRET_LOST',
+    `${existing} already exists, but the vault has no ${keys.join(', ')}: a newly generated value would not match the existing data of stack ${name}`,
+    { data: { stack: name, keys } },
+  );
+}
+
+/** When a stack's folder moves in git, the untracked files that its services wrote stay at the old path. */
+async function checkMovedFolder(
+  { files, settings, store }: Dependencies,
+  { name, applied, resolved }: EvaluatedStack,
+): Promise<Fault | null> {
+  const directory = getTreeDir(settings.stateDir, name);
+  const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
+  if (from === to || !isBelow(from, directory)) return null;
+  const restored = Object.entries(getGeneration(store, name)?.folders ?? {})
+    .filter(([path]) => `${directory}/${path}`.startsWith(`${from}/`))
+    .map(([, path]) => `${directory}/${path}`);
+  for (const folder of [from, ...restored]) {
+    const stranded = await files.listUntracked({
+      directory,
+      written: store.written(name),
+      folder,
+      except: to,
+      limit: MAX_FILES_SHOWN,
+    });
+    if (stranded.length > 0)
+      return new Fault(
+        'DATA_LEFT_BEHIND',
+        `the folder of ${name} moved, and ${formatFiles(stranded)} would stay behind in ${folder}; the new location is ${to}`,
+        { data: { stack: name, from: folder, to, left: stranded } },
+      );
+  }
+  return null;
+}
+
+/** When a stack's folder moves in git, its data in the overlay stays at the old path. */
+async function checkMovedOverlayData(
+  deps: Dependencies,
+  { name, applied, resolved }: EvaluatedStack,
+): Promise<Fault | null> {
+  const { desired } = resolved;
+  if (!applied?.desired.overlay || applied.desired.projectDir === desired.projectDir) return null;
+  const { directory, paths } = applied.desired.overlay;
+  const tree = getTreeDir(deps.settings.stateDir, name);
+  const mounted = new Set(listMountSources(await resolved.modelText()).map(({ path }) => resolve(path)));
+  for (const path of paths) {
+    const from = join(directory, path);
+    if (mounted.has(from)) continue;
+    const files = listWrittenFiles(deps.store, name);
+    const stranded = await findLocalData(deps, { location: from, path, files, isWritable: true }, MAX_FILES_SHOWN);
+    if (stranded.length === 0) continue;
+    const to = join(
+      directory,
+      relative(tree, desired.projectDir),
+      relative(applied.desired.projectDir, join(tree, path)),
+    );
+    return new Fault(
+      'DATA_LEFT_BEHIND',
+      `the folder of ${name} moved, and ${formatFiles(stranded)} would stay behind in ${from}; the new location is ${to}`,
+      { data: { stack: name, from, to, left: stranded } },
+    );
+  }
+  return null;
+}

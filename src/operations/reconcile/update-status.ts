@@ -1,0 +1,76 @@
+// Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
+import type { Hold } from '../../core/state/applied.ts';
+import { computeStatus } from '../../core/status/compute-status.ts';
+import type { StackEvent } from '../../core/status/event.ts';
+import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { recentHeals } from '../../core/status/heal-backoff.ts';
+import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+
+export interface StatusUpdate {
+  readonly requeue: Requeue;
+  readonly event: StackEvent | null;
+}
+
+export const readHealTimes = ({ store }: Dependencies, stack: string): readonly number[] =>
+  (store.value(`heals/${stack}`) as number[] | null) ?? [];
+
+/**
+ * Returns the outcome for a stack that is not deployed in this reconcile: it is held, has unrepaired drift, or is in
+ * sync.
+ */
+export function getIdleOutcome({ stack, diff }: EvaluatedStack, hold: Hold | null): Outcome {
+  if (hold) return { kind: hold.kind, reason: hold.reason, untilMs: hold.untilMs };
+  const changes = diff.changes.length;
+  if (changes > 0) return { kind: 'drift-found', policy: stack.drift === 'off' ? 'off' : 'warn', changes };
+  return { kind: 'in-sync' };
+}
+
+/**
+ * The conditions describe the evaluated commit, because a newer one may have arrived since. For a rolled back stack
+ * they describe the rejected commit. Without an evaluation they describe `newest`, the newest verified revision.
+ */
+export function updateStackStatus(
+  deps: Dependencies,
+  stack: string,
+  result: {
+    readonly evaluated: EvaluatedStack | null;
+    readonly newest: string;
+    /** The verification result of the newest commit. The default is that verification is disabled. */
+    readonly verified?: RevisionVerification;
+    readonly outcome: Outcome;
+    readonly failures: number;
+  },
+): StatusUpdate {
+  const { store, clock, redact } = deps;
+  const { evaluated, outcome } = result;
+  const nowMs = clock.nowMs();
+  const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
+  const status = computeStatus({
+    nowMs,
+    previous: store.conditions(stack),
+    revision,
+    appliedRevision: store.applied(stack)?.revision ?? '',
+    rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
+    verified: result.verified ?? { kind: 'disabled' },
+    // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
+    outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
+    health: evaluated
+      ? {
+          state: evaluated.health.state,
+          detail: evaluated.health.problems.map((problem) => problem.message).join('; '),
+        }
+      : null,
+    ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
+    failures: result.failures,
+    recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,
+  });
+  store.putConditions(stack, status.conditions);
+  if (!status.event) return { requeue: status.requeue, event: null };
+  const message = redact(status.event.message);
+  return {
+    requeue: status.requeue,
+    event: store.appendEvent({ ...status.event, message, atMs: nowMs, stack, revision }),
+  };
+}

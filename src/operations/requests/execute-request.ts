@@ -1,0 +1,293 @@
+// Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { advanceRequest } from '../../core/request/transitions.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import type { Receipt } from '../../ports/ledger.ts';
+import type { OperationContext } from '../context.ts';
+import { acquireLeases } from '../leases.ts';
+import { isRestoreRunning } from '../restore/restore.ts';
+import { listUnfinishedRestores } from '../restore/restore-record.ts';
+import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+import { holdUnrestoredStacks, intentKey, listRequestTargets } from './pending-restores.ts';
+import { storeDiscards } from './request-discards.ts';
+import {
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  findConflictingRecord,
+  getOperationStack,
+  listOperationLeases,
+  listOperationStacks,
+  listRestoreTargets,
+  planRequestOperation,
+  type RequestOperation,
+} from './request-operation.ts';
+import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
+
+/** These faults are transient: the request is retried instead of failed. */
+const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
+/** When resuming a claimed request, a failure to write state is also retried. */
+const RETRY_ON_RESUME: ReadonlySet<string> = new Set([...TRANSIENT_FAULTS, 'FILES_FAILED']);
+
+export async function claimAndExecute(
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  evaluated: EvaluatedRequest,
+  snapshot: RequestSnapshot,
+  { report, log }: { readonly report: RequestLog; readonly log: RequestLog },
+  signal: AbortSignal,
+): Promise<RequestSnapshot | null> {
+  const { deps } = ctx;
+  const { clock, store, redact } = deps;
+  const { request } = evaluated.evaluation;
+  if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
+  const planned = await planRequestOperation(ctx, request, signal);
+  if (planned.kind === 'wait') {
+    recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
+    return null;
+  }
+  const { work } = planned;
+  const digest = computeOperationDigest(work);
+  const approved = request.plan?.replace(/^sha256:/, '');
+  if (approved !== undefined && approved !== digest) {
+    const message = `the plan changed since it was approved: its digest was ${approved.slice(0, 12)} and is now ${digest.slice(0, 12)}`;
+    recordWaiting(ctx, trust, snapshot, report, message);
+    return null;
+  }
+  const conflictingId = findConflictingRecord(ctx, evaluated.id, work);
+  if (conflictingId !== null) {
+    recordWaiting(
+      ctx,
+      trust,
+      snapshot,
+      report,
+      `a restore with ID ${conflictingId} already exists; create a new request with a different ID`,
+    );
+    return null;
+  }
+  let leases: ReturnType<typeof acquireLeases>;
+  try {
+    leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
+  } catch (error) {
+    recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
+    return null;
+  }
+  try {
+    const nowMs = clock.nowMs();
+    const claimed = advanceRequest(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
+    const { subject, nonces } = evaluated.evaluation;
+    const { effective } = trust.chain;
+    if (subject === null || effective === null)
+      throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
+    // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
+    store.putValue(intentKey(evaluated.id), work);
+    await storeDiscards(ctx, evaluated.id, request, signal);
+    const claimResult = trust.ledger.claim(
+      { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest, claimedAtMs: nowMs },
+      claimed,
+      buildReceipt(trust, evaluated, digest, nowMs),
+    );
+    if (claimResult.kind === 'refused') return null;
+    return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log });
+  } catch (error) {
+    // The request stays claimed, and resumes when the stack's lease is released.
+    if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
+    try {
+      store.appendEvent({
+        atMs: clock.nowMs(),
+        stack: getRequestStack(evaluated.evaluation),
+        level: 'error',
+        reason: 'Request',
+        message: redact(`${evaluated.id}: ${asFault(error, 'ENGINE_REFUSED').message}`),
+        revision: trust.tip,
+      });
+    } catch {
+      // On a full disk the event cannot be written either. Report the original error.
+    }
+    throw error;
+  } finally {
+    leases.release();
+  }
+}
+
+/** Runs a `claimed` request or resumes an `executing` one. The caller holds the leases. */
+async function executeClaimed(
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  id: string,
+  work: RequestOperation,
+  snapshot: RequestSnapshot,
+  { signal, log }: { readonly signal: AbortSignal; readonly log: RequestLog },
+): Promise<RequestSnapshot> {
+  const { deps } = ctx;
+  const { store, clock, redact } = deps;
+  const stack = getOperationStack(work);
+  let current = snapshot;
+  if (current.state === 'claimed') {
+    // Read the policy and revocation list again, because they may have changed since the claim.
+    const reloaded = await loadTrustSnapshot(deps, trust.tip, { except: id });
+    const evaluation = reloaded.requests.find((candidate) => candidate.id === id)?.evaluation;
+    if (evaluation?.state !== 'ready') {
+      const reason = evaluation?.reason ?? 'request-not-regular';
+      return finishRequest(
+        ctx,
+        trust,
+        stack,
+        recordTransition(trust, current, ['REFUSE'], { atMs: clock.nowMs(), reason, detail: evaluation?.detail ?? '' }),
+        log,
+      );
+    }
+    current = recordTransition(trust, current, ['EXECUTE'], { atMs: clock.nowMs(), reason: 'executing' });
+    log(`request ${id} executing: ${work.operation} of ${stack}`);
+  }
+  const record: RunRecord = {
+    id: clock.id(),
+    stack,
+    operation: work.operation,
+    trigger: `request ${id}`,
+    revision: trust.tip,
+    digest: trust.ledger.findClaim(id)?.plan ?? '',
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    outcome: 'running',
+    message: '',
+    changes: describeOperationChanges(work),
+  };
+  store.putRun(record);
+  let detail: string;
+  try {
+    detail = redact(await executeRequestOperation(ctx, id, work, { signal }));
+  } catch (error) {
+    const fault = asFault(error, 'ENGINE_REFUSED');
+    const message = redact(fault.message);
+    store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'failed', message });
+    // After a cancellation, an unreachable engine or a lease conflict, the next poll resumes the request. So it does
+    // for a purge that could not store its progress, because a purge checks which volumes still exist.
+    const shouldRetry =
+      TRANSIENT_FAULTS.has(fault.code) || (work.operation === 'purge' && fault.code === 'FILES_FAILED');
+    if (shouldRetry || signal.aborted) throw fault;
+    // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
+    holdUnrestoredStacks(deps, id, listRestoreTargets(work));
+    return finishRequest(
+      ctx,
+      trust,
+      stack,
+      recordTransition(trust, current, ['FAIL'], { atMs: clock.nowMs(), reason: fault.code, detail: message }),
+      log,
+    );
+  }
+  // A failure to record success must not fail the request. The next poll confirms the result again.
+  store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'succeeded' });
+  return finishRequest(
+    ctx,
+    trust,
+    stack,
+    recordTransition(trust, current, ['SUCCEED'], { atMs: clock.nowMs(), reason: 'done', detail }),
+    log,
+  );
+}
+
+const isClaimed = ({ state }: RequestSnapshot): boolean => state === 'claimed' || state === 'executing';
+
+/**
+ * Finds an unfinished claimed request for the same stacks. Later requests assume that it has finished, so they wait.
+ */
+export function findBlockingRequest(
+  { deps }: OperationContext,
+  trust: TrustSnapshot,
+  { request }: RequestEvaluation,
+): string | null {
+  if (request === null) return null;
+  const stacks = new Set([...listRequestTargets(request), ...('stack' in request ? [request.stack] : [])]);
+  for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
+    const work = deps.store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
+    if (work !== undefined && listOperationStacks(work).some((stack) => stacks.has(stack))) return snapshot.id;
+  }
+  return null;
+}
+
+/**
+ * Resumes the requests that were claimed but interrupted or blocked. One that is still blocked stays claimed and does
+ * not delay the others. `isStale` means that work was attempted, so the trust snapshot may be out of date.
+ */
+export async function resumeClaimedRequests(
+  ctx: OperationContext,
+  trust: TrustSnapshot,
+  isBusy: (stack: string) => boolean,
+  signal: AbortSignal,
+  log: RequestLog,
+): Promise<{ readonly done: readonly RequestSnapshot[]; readonly isStale: boolean }> {
+  const { deps } = ctx;
+  const { store, clock, redact } = deps;
+  const done: RequestSnapshot[] = [];
+  let isStale = false;
+  for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
+    const work = store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
+    if (work === undefined) {
+      // Without the stored plan, there is no safe way to resume or repeat the request.
+      const detail = 'the request was interrupted and its stored plan is missing';
+      const request = trust.requests.find(({ id }) => id === snapshot.id)?.evaluation.request;
+      if (request) holdUnrestoredStacks(deps, snapshot.id, listRequestTargets(request));
+      done.push(
+        finishRequest(
+          ctx,
+          trust,
+          '@fleet',
+          recordTransition(trust, snapshot, ['DOUBT'], { atMs: clock.nowMs(), reason: 'interrupted', detail }),
+          log,
+        ),
+      );
+      continue;
+    }
+    // If the controller is already resuming the restore, a later poll records the result.
+    const targets = listRestoreTargets(work);
+    const isRestoring = listUnfinishedRestores(deps).some(
+      (restore) => targets.includes(restore.plan.target) && isRestoreRunning(deps, restore.id),
+    );
+    if (isRestoring || targets.some(isBusy)) continue;
+    let leases: ReturnType<typeof acquireLeases> | null = null;
+    try {
+      leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
+      isStale = true;
+      done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
+    } catch (error) {
+      if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;
+      // Lease conflicts and engine outages are transient and are reported elsewhere.
+      if (error.code !== 'LOCK_HELD' && error.code !== 'ENGINE_UNREACHABLE')
+        log(redact(`error request ${snapshot.id}: ${error.message}; retrying at the next poll`));
+    } finally {
+      leases?.release();
+    }
+  }
+  return { done, isStale: isStale || done.length > 0 };
+}
+
+function buildReceipt(
+  trust: TrustSnapshot,
+  { id, bytes, evaluation }: EvaluatedRequest,
+  plan: string,
+  claimedAtMs: number,
+): Receipt {
+  const base64 = (raw: Uint8Array): string => Buffer.from(raw).toString('base64');
+  const oids = [evaluation.requester, ...evaluation.approvals].flatMap((signature) =>
+    signature === null ? [] : [signature.oid],
+  );
+  return {
+    id,
+    subject: evaluation.subject ?? '',
+    requestBase64: base64(bytes),
+    statements: oids.flatMap((oid) => {
+      const object = trust.objects.get(oid);
+      return object ? [{ oid, type: object.type, base64: base64(object.bytes) }] : [];
+    }),
+    policyBase64: base64(trust.chain.effective?.bytes ?? new Uint8Array()),
+    tip: trust.tip,
+    plan,
+    claimedAtMs,
+    outcome: null,
+    detail: '',
+    endedAtMs: null,
+  };
+}

@@ -1,0 +1,98 @@
+// Warns about request files that were removed, skipped, misnamed or reused.
+
+import { isReachable, REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
+import { advanceRequest } from '../../core/request/transitions.ts';
+import { requestPath } from '../../core/trust/request/request-file.ts';
+import type { OperationContext } from '../context.ts';
+import { describeClaim, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+import type { RequestLog } from './request-status.ts';
+
+/**
+ * Reports pending requests whose file was removed. Those that never passed verification are deleted from the ledger.
+ */
+export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
+  const { store, clock, redact } = deps;
+  const { ledger, presentIds, tip, requests } = trust;
+  const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
+  const claimed = new Map(removed.length === 0 ? [] : ledger.claims().map((claim) => [claim.subject, claim.id]));
+  for (const previous of removed) {
+    const { id, history, subject } = previous;
+    if (history.every(({ state }) => state === 'observed' || state === 'verifying')) {
+      ledger.deleteSnapshot(id);
+      continue;
+    }
+    const claim = subject === null ? undefined : claimed.get(subject);
+    const duplicate = requests.find(({ evaluation }) => subject !== null && evaluation.subject === subject);
+    const duplicateNote = claim
+      ? `; an identical request ${describeClaim(ledger, claim)}`
+      : duplicate
+        ? `; ${duplicate.path} has identical content`
+        : '';
+    // A record from an older release has the commit only in its text. Keep that text unless there is more to report.
+    if (previous.reason === REMOVED_FROM_BRANCH && previous.removedAtCommit === undefined && duplicateNote === '')
+      continue;
+    const removedAtCommit = previous.removedAtCommit ?? tip;
+    const detail = `${requestPath(id)} is no longer on the branch at commit ${removedAtCommit.slice(0, 12)}${duplicateNote}`;
+    if (previous.detail === detail) continue;
+    const updated = advanceRequest(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: REMOVED_FROM_BRANCH, detail });
+    ledger.putSnapshot({ ...updated, removedAtCommit });
+    const message = redact(`${id} ${REMOVED_FROM_BRANCH}: ${detail}`);
+    report(`request ${message}`);
+    store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: '@fleet',
+      level: 'warning',
+      reason: 'Request',
+      message,
+      revision: tip,
+    });
+  }
+}
+
+/** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
+export function reportIgnoredFiles({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
+  const { store, clock, source, redact } = deps;
+  const { skippedCount, misnamed, tip, requests, ledger } = trust;
+  const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
+  const rewritten = requests.filter(
+    ({ id, evaluation }) => claimed.has(id) && evaluation.subject !== null && evaluation.subject !== claimed.get(id),
+  );
+  const warnings: readonly (readonly [string, unknown, string])[] = [
+    [
+      'requests-passed-over',
+      skippedCount,
+      skippedCount === 0
+        ? ''
+        : `skipped ${skippedCount} files in requests/ because there are too many; remove finished requests`,
+    ],
+    [
+      'requests-misnamed',
+      misnamed.map(({ path }) => path).join('\n'),
+      misnamed.length === 0
+        ? ''
+        : `ignoring ${misnamed.map(({ path }) => JSON.stringify(path)).join(', ')}: name a request requests/ID.yaml, using only lower-case letters, digits, - and _ in the ID`,
+    ],
+    [
+      'requests-rewritten',
+      rewritten.map(({ id, evaluation }) => `${id} ${evaluation.subject}`).join('\n'),
+      rewritten.length === 0
+        ? ''
+        : `${rewritten.map(({ id, path }) => `${path} differs from the request that ${describeClaim(ledger, id)}`).join(', ')}: request IDs cannot be reused, so choose a new ID`,
+    ],
+  ];
+  for (const [keyPrefix, value, message] of warnings) {
+    const key = `${keyPrefix}/${source.spec.name}`;
+    if ((store.value(key) ?? (message === '' ? value : null)) === value) continue;
+    store.putValue(key, value);
+    if (message === '') continue;
+    report(redact(message));
+    store.appendEvent({
+      atMs: clock.nowMs(),
+      stack: '@fleet',
+      level: 'warning',
+      reason: 'Request',
+      message: redact(message),
+      revision: tip,
+    });
+  }
+}

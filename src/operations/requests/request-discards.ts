@@ -1,0 +1,81 @@
+// Reports the live data that a request would replace or delete, so that approvers can see what is at stake.
+import { Fault } from '../../core/fault.ts';
+import type { Request } from '../../core/spec/kinds/request.ts';
+import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { type Discard, listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
+import { resolvePurgeVolumes } from './purge.ts';
+
+/**
+ * Reads only manifests and state, not archive blobs, so it is fast. Throws ARCHIVE_* for a missing or untrusted archive
+ * and NOT_FOUND for missing volumes.
+ */
+export async function listRequestDiscards(
+  { deps, observer }: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<readonly Discard[]> {
+  if (request.kind === 'Purge') {
+    const selection = await resolvePurgeVolumes(deps, observer, request);
+    if (selection.kind === 'wait') throw new Fault('NOT_FOUND', selection.why);
+    const volumes = [...selection.names].sort().map((name) => ({ kind: 'volume' as const, name }));
+    return measureDiscards(deps, request.stack, volumes, null, signal);
+  }
+  if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
+  const { archives } = requireArchiveTools(deps);
+  const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
+    const { manifest } = await readArchive(archives, archive);
+    return measureDiscards(
+      deps,
+      target,
+      listDataReplacedByArchive(deps, deps.store.applied(target), manifest),
+      manifest.madeAtMs,
+      signal,
+    );
+  };
+  if (request.kind === 'Restore') return measureReplaced(request.archive, request.target ?? request.stack);
+  const { members } = await readArchiveGroup(archives, request.archive);
+  const discards: Discard[] = [];
+  for (const { stack, archive } of members)
+    if (request.stacks.includes(stack))
+      discards.push(...(await measureReplaced(archive, request.rename?.[stack] ?? stack)));
+  return discards;
+}
+
+/** Stored as `discards/<id>`, with the same retention as other request records. */
+interface DiscardsRecord {
+  readonly id: string;
+  readonly discards: readonly Discard[];
+  /** When the request was claimed. */
+  readonly endedAtMs: number;
+}
+
+const discardsKey = (id: string): string => `discards/${id}`;
+/** Measuring sizes must not delay a request for long. */
+const MEASURE_TIMEOUT_MS = 60_000;
+
+/** Call this just before the claim, while the data still exists. A failure to measure does not block the request. */
+export async function storeDiscards(
+  ctx: OperationContext,
+  id: string,
+  request: Request,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, clock } = ctx.deps;
+  try {
+    const discards = await listRequestDiscards(
+      ctx,
+      request,
+      AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]),
+    );
+    const record: DiscardsRecord = { id, discards, endedAtMs: clock.nowMs() };
+    if (discards.length > 0) store.putValue(discardsKey(id), record);
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+  }
+}
+
+/** Returns the discards that were stored at the claim, or null if there is no record. */
+export const getStoredDiscards = ({ store }: Pick<Dependencies, 'store'>, id: string): readonly Discard[] | null =>
+  (store.value(discardsKey(id)) as DiscardsRecord | undefined)?.discards ?? null;

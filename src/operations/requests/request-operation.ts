@@ -1,0 +1,191 @@
+// Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
+import { Fault, type FaultCode } from '../../core/fault.ts';
+import type { Request } from '../../core/spec/kinds/request.ts';
+import { backup } from '../backup/backup.ts';
+import type { OperationContext } from '../context.ts';
+import { runClone } from '../restore/clone/clone.ts';
+import { getCloneRecord } from '../restore/clone/clone-record.ts';
+import { type ClonePlan, computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
+import { computeRestoreDigest, planRestore } from '../restore/plan/plan-restore.ts';
+import type { RestorePlan } from '../restore/plan/restore-plan.ts';
+import {
+  computeRecoverDigest,
+  listRecoverSteps,
+  planRecover,
+  type RecoverPlan,
+} from '../restore/recover/plan-recover.ts';
+import { getRecoverRecord, recover } from '../restore/recover/recover.ts';
+import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
+import { getRestoreRecord } from '../restore/restore-record.ts';
+import { type PurgePlan, planPurge, purge, purgeDigest } from './purge.ts';
+
+/** The plan is stored before the first change, for crash recovery. It must be plain JSON without secrets. */
+export type RequestOperation =
+  | { readonly operation: 'purge'; readonly plan: PurgePlan }
+  | { readonly operation: 'restore'; readonly plan: RestorePlan }
+  | { readonly operation: 'recover'; readonly plan: RecoverPlan }
+  | { readonly operation: 'clone' | 'move'; readonly plan: ClonePlan };
+
+export type RequestPlanResult =
+  | { readonly kind: 'plan'; readonly work: RequestOperation }
+  /** The request stays pending, and its approvals are not consumed. */
+  | { readonly kind: 'wait'; readonly why: string; readonly code?: FaultCode };
+
+/** Plans the request without changing anything. A planning fault leaves the request pending instead of failing it. */
+export async function planRequestOperation(
+  ctx: OperationContext,
+  request: Request,
+  signal: AbortSignal,
+): Promise<RequestPlanResult> {
+  try {
+    switch (request.kind) {
+      case 'Purge': {
+        const planned = await planPurge(ctx.deps, ctx.observer, request, signal);
+        return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'purge', plan: planned.plan } };
+      }
+      case 'Restore': {
+        const planned = await planRestore(ctx, request, signal);
+        return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
+      }
+      case 'Recover': {
+        const planned = await planRecover(ctx, request, signal);
+        return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'recover', plan: planned.plan } };
+      }
+      default: {
+        const planned = await planClone(ctx, request, signal);
+        if (planned.kind === 'wait') return planned;
+        return { kind: 'plan', work: { operation: planned.plan.operation, plan: planned.plan } };
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code === 'CANCELLED') throw error;
+    return {
+      kind: 'wait',
+      code: error.code,
+      why: ctx.deps.redact(`${error.message}${formatPortHelp(request, error)}`),
+    };
+  }
+}
+
+/** Returns help for a port conflict, or '' for other faults. A signed request cannot be edited to use another port. */
+function formatPortHelp(request: Request, { code, data }: Fault): string {
+  if (code !== 'PORT_TAKEN' || request.kind === 'Purge' || typeof data['service'] !== 'string') return '';
+  let name = data['service'];
+  if (request.kind === 'Recover') {
+    const { stacks, rename } = request;
+    const stack = stacks.find((source) => (rename?.[source] ?? source) === data['stack']);
+    if (stack === undefined) return '';
+    name = `${stack}.${name}`;
+  }
+  return `; free the port, or create a new request with a different host port in \`ports\` (--port ${name}=PORT)`;
+}
+
+/** Returns the plan's hex digest, which approvers may pin in the request. */
+export const computeOperationDigest = (work: RequestOperation): string =>
+  computePlanDigest(work).slice('sha256:'.length);
+
+function computePlanDigest(work: RequestOperation): string {
+  switch (work.operation) {
+    case 'purge':
+      return purgeDigest(work.plan);
+    case 'restore':
+      return computeRestoreDigest(work.plan);
+    case 'recover':
+      return computeRecoverDigest(work.plan);
+    default:
+      return computeCloneDigest(work.plan);
+  }
+}
+
+/**
+ * Finds an existing record that a new request would mistake for its own finished work. This happens when recovery ID
+ * collides with a restore named ID-STACK, or when an ID ran before the ledger was lost.
+ */
+export function findConflictingRecord({ deps }: OperationContext, id: string, work: RequestOperation): string | null {
+  if (work.operation === 'purge') return null;
+  const hasRecord =
+    (work.operation === 'recover' && getRecoverRecord(deps, id) !== null) ||
+    ((work.operation === 'clone' || work.operation === 'move') && getCloneRecord(deps, id) !== null);
+  if (hasRecord) return id;
+  const names = work.operation === 'restore' ? [id] : listRestoreTargets(work).map((target) => `${id}-${target}`);
+  return names.find((name) => getRestoreRecord(deps, name) !== null) ?? null;
+}
+
+/** Returns the stack under which events and runs are recorded. A recovery uses its first stack. */
+export function getOperationStack(work: RequestOperation): string {
+  if (work.operation === 'purge') return work.plan.stack;
+  if (work.operation === 'recover') return listRecoverSteps(work.plan)[0]?.target ?? '@fleet';
+  return work.plan.target;
+}
+
+/** Lists the stacks that the operation restores from an archive. */
+export function listRestoreTargets(work: RequestOperation): readonly string[] {
+  if (work.operation === 'purge') return [];
+  return work.operation === 'recover' ? listRecoverSteps(work.plan).map((step) => step.target) : [work.plan.target];
+}
+
+/** Lists the operation's source and target stacks. */
+export const listOperationStacks = (work: RequestOperation): readonly string[] =>
+  work.operation === 'recover' ? listRestoreTargets(work) : [work.plan.stack, ...listRestoreTargets(work)];
+
+/** Lists the archives that the operation needs until it finishes. */
+export function listOperationArchives(work: RequestOperation): readonly string[] {
+  if (work.operation === 'purge') return [];
+  if (work.operation === 'recover')
+    return [work.plan.archive, ...listRecoverSteps(work.plan).map((step) => step.restore.archive)];
+  return work.plan.archive === null ? [] : [work.plan.archive];
+}
+
+/**
+ * Lists the leases that the caller must hold. Restores take their own, as do clones, whose backup needs an exclusive
+ * one.
+ */
+export function listOperationLeases(work: RequestOperation): readonly string[] {
+  return work.operation === 'purge' ? [work.plan.stack] : [];
+}
+
+/** Describes the planned changes for the preview and the run history. */
+export const describeOperationChanges = (work: RequestOperation): readonly string[] =>
+  work.operation === 'purge'
+    ? work.plan.volumes.map((volume) => `remove the volume ${volume.name} and its data`)
+    : work.plan.lines;
+
+/** Executes the plan and returns a summary. The caller holds the leases. A repeated call with the same `id` resumes. */
+export async function executeRequestOperation(
+  ctx: OperationContext,
+  id: string,
+  work: RequestOperation,
+  options: Pick<RestoreOptions, 'signal' | 'note'>,
+): Promise<string> {
+  if (work.operation === 'purge') {
+    const removed = await purge(ctx.deps, work.plan, options.signal);
+    return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
+  }
+  const trigger = `request ${id}`;
+  const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
+  if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
+  if (work.operation !== 'restore') {
+    const archiveLive = async (stack: string, move?: string) =>
+      (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move }) })).archive;
+    return runClone(ctx, work.plan, { ...withSafetyBackup, id, backUpSource: archiveLive });
+  }
+  if (getRestoreRecord(ctx.deps, id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
+  else await resumeRestore(ctx, id, withSafetyBackup);
+  const record = getRestoreRecord(ctx.deps, id);
+  if (record?.phase !== 'done')
+    throw new Fault(
+      'RESTORE_FAILED',
+      record?.fault?.message ?? 'the restore did not finish; the previous data is in use again',
+    );
+  return `restored ${work.plan.target} from archive ${work.plan.archive.slice(0, 12)}`;
+}
+
+export const buildRestoreOptions = (
+  ctx: OperationContext,
+  options: Pick<RestoreOptions, 'signal' | 'note'>,
+  trigger: string,
+): Omit<RestoreOptions, 'id'> => ({
+  ...options,
+  backup: async (stack, purpose) =>
+    (await backup(ctx, stack, { ...options, purpose, trigger, isNested: true })).archive,
+});

@@ -1,0 +1,48 @@
+// Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
+
+import type { Dependencies } from '../dependencies.ts';
+import { getCloneRecord } from '../restore/clone/clone-record.ts';
+import { getRecoverRecord } from '../restore/recover/recover.ts';
+import { getRestoreRecord, type RestoreRecord } from '../restore/restore-record.ts';
+
+export interface RequestProgressItem {
+  readonly item: string;
+  /** A human-readable status. */
+  readonly state: string;
+}
+
+/** The list is empty for a purge and for a request that has not started. */
+export function listRequestProgress(deps: Pick<Dependencies, 'store'>, id: string): readonly RequestProgressItem[] {
+  const recovered = getRecoverRecord(deps, id);
+  if (recovered)
+    return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
+      { item: target, state: message === '' ? state : `${state}: ${message}` },
+      ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listRestoreItems(attempt, `${target}, `)),
+    ]);
+  const cloned = getCloneRecord(deps, id);
+  if (cloned)
+    return [
+      ...(cloned.archive === null ? [] : [{ item: 'archive', state: cloned.archive }]),
+      ...(cloned.source ? [{ item: cloned.source.stack, state: cloned.source.state }] : []),
+      ...(cloned.restore === null
+        ? []
+        : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listRestoreItems(attempt, ''))),
+    ];
+  const restored = getRestoreRecord(deps, id);
+  return restored ? listRestoreItems(restored, '') : [];
+}
+
+/** Lists all attempts. An aborted restore is retried under the same ID with a numeric suffix. */
+function listAttempts(deps: Pick<Dependencies, 'store'>, id: string): readonly RestoreRecord[] {
+  const attempts: RestoreRecord[] = [];
+  for (let count = 1; ; count++) {
+    const record = getRestoreRecord(deps, count === 1 ? id : `${id}-${count}`);
+    if (!record) return attempts;
+    attempts.push(record);
+  }
+}
+
+const listRestoreItems = ({ items, fault }: RestoreRecord, prefix: string): readonly RequestProgressItem[] => [
+  ...Object.entries(items).map(([item, state]) => ({ item: prefix + item, state })),
+  ...(fault === null ? [] : [{ item: `${prefix}failed`, state: `${fault.code}: ${fault.message}` }]),
+];

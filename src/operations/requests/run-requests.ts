@@ -1,0 +1,80 @@
+// Evaluates the requests at a branch tip, then claims and runs the authorised ones, each at most once.
+import { Fault } from '../../core/fault.ts';
+import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import type { OperationContext } from '../context.ts';
+import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
+import { claimAndExecute, findBlockingRequest, resumeClaimedRequests } from './execute-request.ts';
+import { reportIgnoredFiles, reportRemovedRequests } from './file-warnings.ts';
+import { getRequestStack, type RequestLog, recordEvaluation, recordWaiting } from './request-status.ts';
+
+export interface RunRequestsResult {
+  readonly ran: readonly RequestSnapshot[];
+  /** The redacted status changes of this run, each reported once. */
+  readonly messages: readonly string[];
+}
+
+/**
+ * Evaluates all requests and runs those that are ready. A failed operation is recorded on its request, not thrown.
+ * `log` receives each change immediately, because an operation may take hours.
+ */
+export async function runRequests(
+  ctx: OperationContext,
+  tip: string,
+  signal: AbortSignal,
+  isBusy: (stack: string) => boolean = () => false,
+  log: RequestLog = () => {},
+): Promise<RunRequestsResult> {
+  let trust = await loadTrustSnapshot(ctx.deps, tip);
+  const lines: string[] = [];
+  const report: RequestLog = (line) => {
+    lines.push(line);
+    log(line);
+  };
+  // Record every request's status up front, so that a long operation does not delay it.
+  const recordAll = (): void => {
+    for (const request of trust.requests) recordEvaluation(ctx, trust, request, report);
+  };
+  const finished = await resumeClaimedRequests(ctx, trust, isBusy, signal, log);
+  const ran: RequestSnapshot[] = [...finished.done];
+  let { isStale } = finished;
+  if (!isStale) recordAll();
+  for (const { id } of trust.requests) {
+    // The previous operation may have taken hours, and the next request may have been rejected in the meantime.
+    if (isStale) {
+      if (signal.aborted || (await fetchTip(ctx, signal)) !== tip) break;
+      trust = await loadTrustSnapshot(ctx.deps, tip);
+      isStale = false;
+      recordAll();
+    }
+    const request = trust.requests.find((candidate) => candidate.id === id);
+    if (request === undefined) continue;
+    const snapshot = recordEvaluation(ctx, trust, request, report);
+    if (signal.aborted || request.evaluation.state !== 'ready' || snapshot.state !== 'scheduled') continue;
+    if (isBusy(getRequestStack(request.evaluation))) {
+      recordWaiting(ctx, trust, snapshot, report, 'the stack is being deployed');
+      continue;
+    }
+    const blockingId = findBlockingRequest(ctx, trust, request.evaluation);
+    if (blockingId !== null) {
+      recordWaiting(ctx, trust, snapshot, report, `request ${blockingId} for the same stack has not finished`);
+      continue;
+    }
+    const outcome = await claimAndExecute(ctx, trust, request, snapshot, { report, log }, signal);
+    if (outcome === null) continue;
+    ran.push(outcome);
+    isStale = true;
+  }
+  reportRemovedRequests(ctx, trust, report);
+  reportIgnoredFiles(ctx, trust, report);
+  return { ran, messages: lines };
+}
+
+/** Returns null if the fetch fails. */
+async function fetchTip({ deps }: OperationContext, signal: AbortSignal): Promise<string | null> {
+  try {
+    return await deps.source.fetch(signal);
+  } catch (error) {
+    if (error instanceof Fault) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,145 @@
+// Finds a file that Compose will read, in git or on the host, and stages it for the scratch copy.
+
+import { join } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import {
+  evaluateEnvFile,
+  findUnset,
+  type Lookup,
+  readRawEnvFile,
+  withoutUnset,
+} from '../../../core/render/interpolation.ts';
+import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
+import type { Place } from '../../../core/spec/diagnostic.ts';
+import { isBelow } from '../../../core/spec/repository-path.ts';
+import type { HostFile, Resolution } from '../resolution.ts';
+import { ENV_FILE_DECODERS } from '../stages.ts';
+import { stageSealed } from './sealed-inputs.ts';
+
+const MAX_HOST_FILE_BYTES = 1024 * 1024;
+
+export interface FileReference {
+  /** A repository path, or an absolute host path. */
+  readonly path: string;
+  readonly place: Place;
+  readonly isOptional?: boolean;
+  readonly isRaw?: boolean;
+  /** For an absolute path: the repository path of the copy that Compose is given. Without one, Compose reads the original. */
+  readonly copyTo?: string;
+}
+
+interface InputFile {
+  readonly bytes: Uint8Array;
+  readonly isOnHost: boolean;
+  /** Where Compose finds it in the scratch copy; null if Compose reads it from the host. */
+  readonly stagedPath: string | null;
+}
+
+/** Null if the file does not exist. Compose reports that for a file that it requires. */
+export async function readInputFile(
+  resolution: Resolution,
+  reference: FileReference,
+  kind: HostFile['kind'],
+): Promise<InputFile | null> {
+  const { tracked, snapshot, stack, deps } = resolution;
+  if (reference.path.startsWith('/'))
+    return readHostFile(resolution, { path: reference.path, repositoryPath: null, kind }, reference);
+  const path = await tracked.followLinks(reference.path);
+  if (path === null) return null;
+  const sealed = await stageSealed(resolution, path);
+  if (sealed) return { bytes: sealed, isOnHost: true, stagedPath: path };
+  const entry = tracked.get(path);
+  const bytes = entry && (await tracked.read(entry.oid));
+  const problem = [...tracked.unusable].find(([unusable]) => isBelow(path, unusable))?.[1];
+  if (bytes && problem) throw resolution.invalid(problem);
+  if (bytes) return { bytes, isOnHost: false, stagedPath: path };
+
+  const { overlay } = deps.hostFiles;
+  let hostPath = overlay === null ? null : join(overlay, path);
+  const omitted = snapshot.listing.entries.find((candidate) => candidate.path === path);
+  if (omitted?.mode === '120000' && problem) {
+    const target = await tracked.readText(omitted.oid);
+    if (target.startsWith('/')) hostPath = target;
+  } else if (omitted) {
+    // The overlay's copy of a tracked file may be outdated, so it is never a substitute.
+    if (stack.layout.kind === 'app') return null;
+    throw resolution.invalid(problem ?? { ...describeUntraced(path), place: reference.place });
+  }
+  const file =
+    hostPath === null
+      ? null
+      : await readHostFile(resolution, { path: hostPath, repositoryPath: path, kind }, reference);
+  if (file === null && problem && !reference.isOptional) throw resolution.invalid(problem);
+  return file;
+}
+
+/** For a tracked path that the project uses but that the loader did not add to its files. */
+export const describeUntraced = (path: string): { code: string; summary: string; help: string } => ({
+  code: 'REFERENCE_MISSING',
+  summary: `${path || 'the repository root'} is used through a variable whose value is not known when the repository is loaded`,
+  help: "write the path without the variable, or set the variable in `vars` or in the project's .env",
+});
+
+async function readHostFile(
+  resolution: Resolution,
+  file: HostFile,
+  { place, isOptional, copyTo }: FileReference,
+): Promise<InputFile | null> {
+  // A common default for an env file that is selected by a variable.
+  if (file.path === '/dev/null' && file.repositoryPath === null && copyTo === undefined) return null;
+  try {
+    const stat = await resolution.statHost(file.path);
+    // Compose ignores a folder named .env, such as a Python environment.
+    if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
+    const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
+    const stagedPath = file.repositoryPath ?? copyTo ?? null;
+    resolution.hostFiles.set(file.path, file);
+    if (stagedPath !== null) resolution.staged.set(stagedPath, bytes);
+    return { bytes, isOnHost: true, stagedPath };
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code !== 'HOST_FILE_REFUSED') throw error;
+    throw resolution.invalid({ code: error.code, summary: error.message, help: error.help, place });
+  }
+}
+
+/** Also decrypts the file, and hides its values unless they are readable in git. */
+export async function readEnvFile(
+  resolution: Resolution,
+  reference: FileReference,
+  lookup: Lookup,
+): Promise<{ readonly values: ReadonlyMap<string, string>; readonly isOnHost: boolean } | null> {
+  const file = await readInputFile(resolution, reference, 'env');
+  if (file === null) return null;
+  let decoded: Uint8Array | null = null;
+  for (const decode of ENV_FILE_DECODERS) decoded ??= await decode(resolution, reference.path, file.bytes);
+  if (decoded !== null) {
+    if (file.stagedPath === null)
+      throw resolution.invalid({
+        code: 'HOST_FILE_REFUSED',
+        summary: `${reference.path} is encrypted, and an \`env_file\` with an absolute path cannot be decrypted`,
+        help: 'move it into the repository or the overlay, and use a relative path',
+        place: reference.place,
+      });
+    resolution.staged.set(file.stagedPath, decoded);
+  }
+  const text = new TextDecoder().decode(decoded ?? file.bytes);
+  const values = reference.isRaw ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
+  if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
+  return { values, isOnHost: file.isOnHost };
+}
+
+function hideValues(resolution: Resolution, path: string, text: string, values: ReadonlyMap<string, string>): void {
+  resolution.desiredFields = { ...resolution.desiredFields, hasPrivateEnv: true };
+  for (const [name, traced] of values) {
+    // In `PASSWORD=abc$def`, the name of the unset variable is a part of the password.
+    for (const unset of findUnset(traced))
+      if (text.includes(`$${unset}`)) resolution.unsetAliases.set(unset, `a $variable in ${name} of ${path}`);
+    const value = withoutUnset(traced);
+    const protection = classifyValue(name, value);
+    if (protection === 'none') continue;
+    // A database is often named after its stack, and redacting that name would make all output unreadable.
+    if (protection === 'mask' || resolution.snapshot.fleet.stacks.has(value) || resolution.publicNames.has(value))
+      resolution.maskedValues.add(value);
+    else for (const form of listSecretForms(value)) resolution.addSecret(form);
+  }
+}

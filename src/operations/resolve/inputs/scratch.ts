@@ -1,0 +1,50 @@
+// The private, short-lived copy of a stack's files in which Compose resolves the project.
+import { createHash } from 'node:crypto';
+import { dirname, join } from 'node:path';
+import type { FileToWrite } from '../../../ports/files.ts';
+import { filesToWrite, getProjectPath } from '../paths.ts';
+import type { Resolution } from '../resolution.ts';
+
+/** Compose makes every path absolute. A relative path that leaves the repository ends in these folders, where it can be recognized. */
+const PARENT_FOLDERS = 16;
+
+export interface Scratch {
+  readonly root: string;
+  /** The root of the repository. */
+  readonly tree: string;
+  /** Compose's project directory. */
+  readonly project: string;
+}
+
+export async function fillScratch(resolution: Resolution, root: string): Promise<Scratch> {
+  const { deps, stack, staged, tracked, signal } = resolution;
+  const tree = join(root, '.up/'.repeat(PARENT_FOLDERS), 'windlass-tree');
+  const project = join(tree, getProjectPath(stack));
+  const files: FileToWrite[] = filesToWrite(stack).filter(({ path }) => !staged.has(path));
+  const contents = new Map<string, Uint8Array>();
+  for (const [path, bytes] of staged) {
+    const oid = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
+    contents.set(oid, bytes);
+    files.push({ path, mode: '100644', oid });
+  }
+  await deps.files.materialize({
+    directory: tree,
+    files,
+    before: {},
+    read: async (oid) => contents.get(oid) ?? tracked.read(oid),
+    ...(signal ? { signal } : {}),
+  });
+  // An app without files of its own has no folder in the repository.
+  await deps.files.ensureFolder(project);
+  if (tracked.oversized.size > 0)
+    resolution.desiredFields = { ...resolution.desiredFields, omittedFiles: [...tracked.oversized] };
+  return { root, tree, project };
+}
+
+/** Replaces the scratch copy with `treeDir` in Compose's output. A path that leaves the repository becomes `treeDir/../path`. */
+export function replaceScratch(text: string, scratch: Scratch, treeDir: string): string {
+  let result = text;
+  for (let from = scratch.tree, to = treeDir; from.startsWith(scratch.root); from = dirname(from), to += '/..')
+    result = result.replaceAll(from, () => to);
+  return result;
+}

@@ -1,0 +1,297 @@
+// Walks a project's Compose files to stage every file that Compose will read. Compose cannot list them: it fails on the first missing
+// env file, silently skips optional ones, and leaves their paths out of its output.
+
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
+import type { Place } from '../../../core/spec/diagnostic.ts';
+import { isRemote } from '../../../core/spec/load/compose/scan.ts';
+import { dirname, resolvePath } from '../../../core/spec/repository-path.ts';
+import { type Parsed, type Path, parseDocuments } from '../../../core/spec/yaml.ts';
+import { ComposeQueries } from '../../source/compose-queries.ts';
+import type { Declaration } from '../declaration.ts';
+import { getProjectPath } from '../paths.ts';
+import type { Resolution } from '../resolution.ts';
+import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
+import { redirectEnvFile } from './sealed-inputs.ts';
+
+const MAX_COMPOSE_FILES = 1_000;
+
+/** A mount whose source contains an unset variable. An override file may still replace it. */
+export interface UnsetMount {
+  readonly variables: readonly string[];
+  /** The absolute path that results from leaving the variables empty. */
+  readonly source: string;
+  readonly target: string;
+  readonly place: Place;
+}
+
+export interface StagedInputs {
+  /** Repository paths for `--env-file`; undefined to let Compose read `.env`. */
+  readonly envFiles: readonly string[] | undefined;
+  readonly unsetMounts: readonly UnsetMount[];
+}
+
+interface Scope {
+  /** The repository folder that relative paths start from. */
+  readonly base: string;
+  readonly lookup: Lookup;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** One of the definitions that Compose merges into a service. */
+interface ServicePart extends Scope {
+  readonly fields: Fields;
+  readonly place: (...path: Path) => Place;
+}
+
+const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
+const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
+/** Compose accepts a string in place of a map with only this key. */
+const expandShort = (value: unknown, key: string): Fields =>
+  typeof value === 'string' ? { [key]: value } : asMap(value);
+const trace = (value: unknown, { lookup }: Scope): string =>
+  typeof value === 'object' ? '' : interpolate(String(value ?? ''), lookup);
+const expand = (value: unknown, scope: Scope): string => withoutUnset(trace(value, scope));
+
+export const stageInputs = (resolution: Resolution, declaration: Declaration): Promise<StagedInputs> =>
+  new InputWalker(resolution).walk(declaration);
+
+class InputWalker {
+  readonly #resolution: Resolution;
+  readonly #documents = new Map<string, readonly Parsed[]>();
+  readonly #services = new Map<string, ServicePart[]>();
+  readonly #unsetMounts: UnsetMount[] = [];
+  #visits = 0;
+
+  constructor(resolution: Resolution) {
+    this.#resolution = resolution;
+  }
+
+  async walk({ text, environment }: Declaration): Promise<StagedInputs> {
+    const { stack, treeDir } = this.#resolution;
+    const { place } = stack;
+    const layout = stack.layout.kind === 'compose' ? stack.layout : null;
+    const base = getProjectPath(stack);
+    const documents = [...parseDocuments(place.file, text ?? '').parsed].map(
+      (parsed): Parsed => ({ ...parsed, place: () => place }),
+    );
+    for (const path of layout?.files ?? []) documents.push(...(await this.#parse(path, place)));
+
+    const variables = new Map(Object.entries({ PWD: join(treeDir, base), ...environment, HOME: homedir() }));
+    const envFiles = layout?.envFiles?.map(
+      (path, index): FileReference =>
+        path.startsWith('/') ? { path, place, copyTo: `.windlass-env-files/${index}.env` } : { path, place },
+    );
+    const dotenv = { path: join(base, '.env'), place, isOptional: true };
+    const lookup = await this.#loadVariables(envFiles ?? [dotenv], (name) => variables.get(name));
+    variables.set('COMPOSE_PROJECT_NAME', stack.name);
+    await this.#visitProject(documents, { base, lookup }, layout?.files ?? []);
+
+    const profiles = layout?.profiles.length
+      ? layout.profiles
+      : withoutUnset(lookup('COMPOSE_PROFILES') ?? '').split(/\s*,\s*/);
+    for (const parts of this.#services.values())
+      for (const part of parts) {
+        await this.#stageLabelFiles(part);
+        if (!isActive(parts, profiles)) continue;
+        this.#traceMounts(part);
+        await this.#stageEnvFiles(part);
+      }
+    return { envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path), unsetMounts: this.#unsetMounts };
+  }
+
+  /** Later files override earlier ones, and `parent` overrides them all. */
+  async #loadVariables(references: readonly FileReference[], parent: Lookup): Promise<Lookup> {
+    const resolution = this.#resolution;
+    const values = new Map<string, string>();
+    const lookup: Lookup = (name) => parent(name) ?? values.get(name);
+    for (const reference of references) {
+      const file = await readEnvFile(resolution, reference, lookup);
+      if (file === null) blockIfVanished(resolution, reference);
+      else if (file.isOnHost && file.values.size > 0) {
+        const hostDotenvFiles = [...(resolution.desiredFields.hostDotenvFiles ?? []), reference.path];
+        resolution.desiredFields = { ...resolution.desiredFields, hostDotenvFiles };
+      }
+      for (const [name, value] of file?.values ?? []) values.set(name, value);
+    }
+    return lookup;
+  }
+
+  async #parse(path: string, place: Place): Promise<readonly Parsed[]> {
+    if (++this.#visits > MAX_COMPOSE_FILES)
+      throw this.#resolution.invalid({
+        code: 'COMPOSE_TOO_MANY_FILES',
+        summary: `the project includes or extends files more than ${MAX_COMPOSE_FILES} times`,
+        place,
+      });
+    const known = this.#documents.get(path);
+    if (known) return known;
+    const file = await readInputFile(this.#resolution, { path, place }, 'compose');
+    const parsed = await parseComposeFile(this.#resolution, path, new TextDecoder().decode(file?.bytes));
+    this.#documents.set(path, parsed);
+    for (const { value } of parsed)
+      for (const name of Object.keys(asMap(asMap(value).services))) this.#resolution.publicNames.add(name);
+    return parsed;
+  }
+
+  /** `ancestors` are the including files. The walk stops at a cycle, which Compose reports. */
+  async #visitProject(documents: readonly Parsed[], scope: Scope, ancestors: readonly string[]): Promise<void> {
+    for (const document of documents) {
+      const { include, services, volumes } = asMap(document.value);
+      for (const [index, item] of asList(include).entries())
+        await this.#visitInclude(expandShort(item, 'path'), document.place(['include', index]), scope, ancestors);
+      for (const name of Object.keys(asMap(services)))
+        this.#services.set(name, [
+          ...(this.#services.get(name) ?? []),
+          ...(await this.#listParts(document, name, scope, new Set())),
+        ]);
+      for (const [key, volume] of Object.entries(asMap(volumes)))
+        this.#traceSource(
+          trace(asMap(asMap(volume).driver_opts).device, scope),
+          key,
+          scope,
+          document.place(['volumes', key]),
+        );
+    }
+  }
+
+  async #visitInclude(include: Fields, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
+    const paths = asList(include.path)
+      .filter((path) => !isRemote(expand(path, scope)))
+      .map((path) => this.#locate(path, scope, place));
+    const [first] = paths;
+    if (first === undefined || ancestors.includes(first)) return;
+    const base = include.project_directory ? this.#locate(include.project_directory, scope, place) : dirname(first);
+    const documents: Parsed[] = [];
+    for (const path of paths) documents.push(...(await this.#parse(path, place)));
+    const envFiles: FileReference[] = [];
+    for (const path of asList(include.env_file))
+      envFiles.push({ path: await this.#locateEnvFile(path, scope, place), place });
+    const dotenv = { path: join(base, '.env'), place, isOptional: true };
+    const lookup = await this.#loadVariables(envFiles.length > 0 ? envFiles : [dotenv], scope.lookup);
+    await this.#visitProject(documents, { base, lookup }, [...ancestors, first]);
+  }
+
+  /** The services that a service extends, then the service itself. */
+  async #listParts(document: Parsed, name: string, scope: Scope, visited: Set<Fields>): Promise<ServicePart[]> {
+    const fields = asMap(asMap(asMap(document.value).services)[name]);
+    if (visited.has(fields)) return [];
+    visited.add(fields);
+    const place = (...path: Path): Place => document.place(['services', name, ...path]);
+    const { service, file } = expandShort(fields.extends, 'service');
+    const inherited: ServicePart[] = [];
+    if (service && !isRemote(expand(file, scope))) {
+      const path = file ? this.#locate(file, scope, place('extends')) : null;
+      const parentScope = path === null ? scope : { ...scope, base: dirname(path) };
+      for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
+        inherited.push(...(await this.#listParts(parent, expand(service, scope), parentScope, visited)));
+    }
+    return [...inherited, { ...scope, fields, place }];
+  }
+
+  async #stageEnvFiles(part: ServicePart): Promise<void> {
+    const values = new Map<string, string>();
+    for (const [index, item] of asList(part.fields.env_file).entries()) {
+      const { path, required, format } = expandShort(item, 'path');
+      if (expand(path, part) === '') continue;
+      const place = part.place('env_file', index);
+      const reference = {
+        path: await this.#locateEnvFile(path, part, place),
+        place,
+        isOptional: expand(required, part) === 'false',
+        isRaw: format === 'raw',
+      };
+      const file = await readEnvFile(this.#resolution, reference, (name) => part.lookup(name) ?? values.get(name));
+      for (const [name, value] of file?.values ?? []) values.set(name, value);
+    }
+  }
+
+  async #stageLabelFiles(part: ServicePart): Promise<void> {
+    for (const path of asList(part.fields.label_file)) {
+      const place = part.place('label_file');
+      await readEnvFile(this.#resolution, { path: this.#locate(path, part, place), place }, part.lookup);
+    }
+  }
+
+  #traceMounts(part: ServicePart): void {
+    for (const [index, item] of asList(part.fields.volumes).entries()) {
+      const [source = '', target = ''] =
+        typeof item === 'string'
+          ? trace(item, part).split(':')
+          : [trace(asMap(item).source, part), trace(asMap(item).target, part)];
+      this.#traceSource(source, withoutUnset(target), part, part.place('volumes', index));
+    }
+  }
+
+  #traceSource(traced: string, target: string, { base }: Scope, place: Place): void {
+    const variables = findUnset(traced);
+    if (variables.length === 0) return;
+    const source = resolve(this.#resolution.treeDir, base, expandHome(withoutUnset(traced)));
+    this.#unsetMounts.push({ variables, source, target, place });
+  }
+
+  #locateEnvFile(written: unknown, scope: Scope, place: Place): Promise<string> {
+    const path = this.#locate(written, scope, place);
+    return redirectEnvFile(this.#resolution, path, { file: place.file, written, base: scope.base });
+  }
+
+  /** A repository path, or an absolute path on the host. */
+  #locate(written: unknown, scope: Scope, place: Place): string {
+    const { treeDir } = this.#resolution;
+    const text = expandHome(expand(written, scope));
+    // $PWD expands to a folder below treeDir.
+    const isFromPwd = `${text}/`.startsWith(`${treeDir}/`);
+    if (!isFromPwd && text.startsWith('/')) return text;
+    if (!isFromPwd && scope.base.startsWith('/')) return join(scope.base, text);
+    const path = isFromPwd ? resolvePath('', `.${text.slice(treeDir.length)}`) : resolvePath(scope.base, text);
+    if (path !== null) return path;
+    throw this.#resolution.invalid({
+      code: 'PATH_OUTSIDE',
+      summary: `${JSON.stringify(written)} leads outside the repository`,
+      help: 'move the file into the repository or the overlay, or use an absolute path below `envFileDirectories`',
+      place,
+    });
+  }
+}
+
+/** Compose's YAML parser accepts more than ours. A file that neither can parse is refused, because its references are unknown. */
+async function parseComposeFile(resolution: Resolution, file: string, text: string): Promise<readonly Parsed[]> {
+  const { parsed, diagnostics } = parseDocuments(file, text);
+  if (diagnostics.length === 0) return parsed;
+  if (diagnostics.some(({ code }) => code !== 'YAML_INVALID')) throw resolution.invalid(...diagnostics);
+  try {
+    const values = JSON.parse(await new ComposeQueries(resolution.deps).answer({ kind: 'parse', text })) as unknown[];
+    return values.map((value) => ({ file, value, place: () => ({ file, line: 0, column: 0 }) }));
+  } catch (error) {
+    throw error instanceof Fault && error.code === 'COMPOSE_INVALID' ? resolution.invalid(...diagnostics) : error;
+  }
+}
+
+const expandHome = (path: string): string => (path.startsWith('~') ? join(homedir(), path.slice(1)) : path);
+
+/** An empty list counts as `!reset`: staging a file too many is safer than missing one. */
+function isActive(parts: readonly ServicePart[], enabled: readonly string[]): boolean {
+  const lists = parts
+    .filter(({ fields }) => 'profiles' in fields)
+    .map((part) =>
+      Array.isArray(part.fields.profiles) ? part.fields.profiles.map((profile) => expand(profile, part)) : [],
+    );
+  return !lists.at(-1)?.length || enabled.includes('*') || lists.flat().some((profile) => enabled.includes(profile));
+}
+
+/** Without this check, a lost .env would redeploy the stack with default passwords and data paths. */
+function blockIfVanished(resolution: Resolution, { path, place }: FileReference): void {
+  const { deps, stack, snapshot } = resolution;
+  // An archive brings the files that the stack had when it was backed up.
+  if (deps.source.variant?.(snapshot.revision.commit)) return;
+  if (!deps.store.applied(stack.name)?.desired.hostDotenvFiles?.includes(path)) return;
+  resolution.block({
+    code: 'ENV_FILE_VANISHED',
+    summary: `${path} was read from the host for the last deploy, and no longer exists`,
+    help: 'restore the file or the `overlay` setting; to deploy without its values, create an empty file in its place',
+    place,
+  });
+}

@@ -1,0 +1,36 @@
+// Prepares a resolved Compose project for display by masking secret tokens and secret values.
+import { replaceTokens } from '../../core/render/secrets/token.ts';
+import type { Desired } from '../../core/state/desired.ts';
+
+/** Returns the project as JSON data. Variables and build arguments that are masked in `desired` become `(secret)`. */
+export function maskModel(text: string, desired: Desired, redact: (text: string) => string): unknown {
+  const model = redactValues(JSON.parse(replaceTokens(text, () => '(secret)')), redact) as {
+    services?: Record<string, Record<string, unknown>>;
+  };
+  for (const service of desired.services)
+    for (const [path, value] of Object.entries(service.fields)) {
+      if (!value.startsWith('~')) continue;
+      maskField(model.services?.[service.name], path);
+    }
+  return model;
+}
+
+/** Redacts only string values, so that redaction cannot break the JSON structure. */
+function redactValues(value: unknown, redact: (text: string) => string): unknown {
+  if (typeof value === 'string') return redact(value);
+  if (Array.isArray(value)) return value.map((item) => redactValues(item, redact));
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, redactValues(item, redact)]));
+}
+
+/** Keys may contain dots, so every way to split the path is tried. */
+function maskField(node: unknown, path: string): void {
+  if (typeof node !== 'object' || node === null) return;
+  const object = node as Record<string, unknown>;
+  if (path in object) {
+    if (typeof object[path] !== 'object') object[path] = '(secret)';
+    return;
+  }
+  for (let dot = path.indexOf('.'); dot > 0; dot = path.indexOf('.', dot + 1))
+    maskField(object[path.slice(0, dot)], path.slice(dot + 1));
+}

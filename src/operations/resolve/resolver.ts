@@ -1,0 +1,135 @@
+// Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
+
+import { Fault } from '../../core/fault.ts';
+import type { SecretRef } from '../../core/render/app/render-app.ts';
+import type { Variant } from '../../core/render/variant.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getGeneration } from '../restore/data-generations.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { ResolveCache, type ResolveResult } from './cache.ts';
+import { assertLocalCompose } from './declaration.ts';
+import { HostWatch } from './host-watch.ts';
+import { InvalidStack } from './invalid-stack.ts';
+import { runPipeline } from './pipeline.ts';
+import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
+
+/** More parallel runs of `docker compose config` gain nothing on two cores. */
+const MAX_PARALLEL_RESOLVES = 2;
+
+export interface Resolved {
+  readonly desired: Desired;
+  /** Secrets that no deploy has minted yet. While there are any, `desired` holds their references and there is no model. */
+  readonly unminted: readonly SecretRef[];
+  /** The digest of `desired` without the values that Windlass mints, so that minting does not make a plan stale. */
+  readonly planDigest: string;
+  readonly secrets: readonly SecretRef[];
+  /** The files outside git that the stack uses. */
+  readonly hostFiles: readonly HostFile[];
+  /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
+  readonly diagnostics: readonly Diagnostic[];
+  /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
+  model(signal?: AbortSignal): Promise<Model>;
+  /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
+  modelText(signal?: AbortSignal): Promise<string>;
+}
+
+export interface ResolveOptions {
+  /** Creates missing secrets. Only for a confirmed deploy. */
+  readonly mint?: boolean;
+  /** Opens no secret reference and does not contact the vault. */
+  readonly closed?: boolean;
+  /** Returns a model that must not be deployed, instead of throwing its errors. */
+  readonly allowBlocked?: boolean;
+}
+
+export class Resolver {
+  readonly hostWatch: HostWatch;
+  readonly #deps: Dependencies;
+  readonly #cache: ResolveCache;
+  #running = 0;
+  readonly #waiting: (() => void)[] = [];
+  #composeVersion = '';
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.hostWatch = new HostWatch(deps.hostFiles);
+    this.#cache = new ResolveCache(deps);
+  }
+
+  /** Throws InvalidStack for an error in the declaration, and Fault when something else fails. */
+  async resolve(
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+    signal?: AbortSignal,
+    { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
+  ): Promise<Resolved> {
+    assertLocalCompose(stack);
+    this.#composeVersion ||= (await this.#deps.engine.info()).composeVersion;
+    const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
+    const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
+    const inputDigest = this.#cache.digestInput(request, this.#composeVersion);
+    const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {
+      const outcome = await this.#run({ ...request, ...changes }, inputDigest);
+      const errors = outcome.result.diagnostics.filter(({ severity }) => severity === 'error');
+      if (errors.length > 0 && !allowBlocked) throw new InvalidStack(errors);
+      return outcome;
+    };
+    const cached = await this.#cache.get(request, inputDigest);
+    const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
+    this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
+    const loadModel = async (signal?: AbortSignal): Promise<Model> => {
+      const model = this.#cache.getModel(result);
+      if (model) return model;
+      const fresh = await run({ secretUse: closed ? 'closed' : 'open', signal });
+      const wasEdited = JSON.stringify(fresh.result.fingerprints) !== JSON.stringify(result.fingerprints);
+      if (wasEdited && !closed && fresh.result.planDigest !== result.planDigest)
+        throw new Fault('PLAN_STALE', `a host file of stack ${stack.name} changed after the stack was planned`);
+      return fresh.model;
+    };
+    const { desired, unminted, planDigest, secrets, hostFiles, diagnostics } = result;
+    return {
+      desired: { ...desired, revision: snapshot.revision.commit },
+      unminted,
+      planDigest,
+      secrets,
+      hostFiles,
+      diagnostics,
+      async model(signal) {
+        if (unminted.length > 0)
+          throw new Fault(
+            'VAULT_SECRET_MISSING',
+            `stack ${stack.name} has secrets that are not generated until it is deployed: ${unminted.map(({ key }) => key).join(', ')}`,
+          );
+        return loadModel(signal);
+      },
+      modelText: async (signal) => (await loadModel(signal)).text,
+    };
+  }
+
+  #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
+    const { source, store } = this.#deps;
+    const variant = source.variant?.(snapshot.revision.commit);
+    const generation = variant?.generation ?? getGeneration(store, stack.name);
+    return { ...variant, ...(generation === null ? {} : { generation }) };
+  }
+
+  async #run(request: ResolveRequest, inputDigest: string): Promise<{ result: ResolveResult; model: Model }> {
+    while (this.#running >= MAX_PARALLEL_RESOLVES) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    const resolution = new Resolution(this.#deps, request);
+    this.#running++;
+    try {
+      const identity = { inputDigest, composeVersion: this.#composeVersion, salt: this.#cache.salt() };
+      const outcome = await runPipeline(resolution, identity);
+      this.#cache.put(outcome.result, outcome.model);
+      return outcome;
+    } finally {
+      // Also after a failure, so that the controller retries as soon as the file is fixed.
+      this.hostWatch.add(request.stack.name, resolution.fingerprints);
+      this.#running--;
+      this.#waiting.shift()?.();
+    }
+  }
+}

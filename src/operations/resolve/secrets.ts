@@ -1,0 +1,97 @@
+// Resolves a stack's secret references in memory. Only a deploy generates missing secrets; other callers get a list of
+// them.
+import { createHash } from 'node:crypto';
+import { Fault } from '../../core/fault.ts';
+import type { SecretRef } from '../../core/render/app/render-app.ts';
+import type { Listing } from '../../core/state/listing.ts';
+import type { SecretProvider } from '../../ports/secret-providers.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+export interface OpenedSecrets {
+  /** The values by reference. A secret that has not been generated yet has no entry. */
+  readonly values: ReadonlyMap<string, string>;
+  readonly unminted: readonly SecretRef[];
+}
+
+/**
+ * For each reference, a fingerprint that identifies the value without revealing it. Null if it has not been generated
+ * yet.
+ */
+export type SecretFingerprints = Readonly<Record<string, string | null>>;
+
+type SecretBackends = Pick<Dependencies, 'vault' | 'providers'>;
+
+/** Throws if a value is unavailable. A secret is never replaced with an empty string. */
+export async function openSecrets(
+  deps: SecretBackends,
+  listing: Listing,
+  secrets: readonly SecretRef[],
+  options: { readonly mint: boolean },
+): Promise<OpenedSecrets> {
+  const values = new Map<string, string>();
+  const unminted: SecretRef[] = [];
+  for (const secret of secrets) {
+    const { ref, key, scopes, policy } = secret;
+    let value: string | null;
+    if (secret.scheme === 'vault') {
+      const vault = requireVault(deps);
+      value = await vault.find(key, scopes);
+      if (value === null && policy !== null) {
+        if (!options.mint) {
+          unminted.push(secret);
+          continue;
+        }
+        value = await vault.mint(key, scopes[0] ?? 'fleet', policy);
+      }
+    } else value = await requireProvider(deps, secret).read(key, listing);
+    if (value === null) throw createMissingFault(secret);
+    values.set(ref, value);
+  }
+  return { values, unminted };
+}
+
+/** Throws like `openSecrets`, but reads a value only if its provider cannot fingerprint it. */
+export async function fingerprintSecrets(
+  deps: SecretBackends,
+  listing: Listing,
+  secrets: readonly SecretRef[],
+  salt: string,
+): Promise<SecretFingerprints> {
+  const marks: Record<string, string | null> = {};
+  for (const secret of secrets) {
+    const { ref, key, scopes } = secret;
+    if (secret.scheme === 'vault') marks[ref] = await requireVault(deps).mark(key, scopes);
+    else {
+      const provider = requireProvider(deps, secret);
+      if (provider.mark) marks[ref] = await provider.mark(key, listing);
+      else {
+        const value = await provider.read(key, listing);
+        marks[ref] = value === null ? null : createHash('sha256').update(`${salt}\0${value}`).digest('hex');
+      }
+    }
+    if (marks[ref] === null && secret.policy === null) throw createMissingFault(secret);
+  }
+  return marks;
+}
+
+function requireVault(deps: SecretBackends): NonNullable<Dependencies['vault']> {
+  if (!deps.vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
+  return deps.vault;
+}
+
+function requireProvider(deps: SecretBackends, { scheme, ref, stack }: SecretRef): SecretProvider {
+  const provider = deps.providers?.[scheme as 'env'];
+  if (!provider)
+    throw new Fault('USAGE', `no provider is configured for the secret reference ${ref} of stack ${stack}`);
+  return provider;
+}
+
+function createMissingFault({ scheme, ref, key, stack }: SecretRef): Fault {
+  return new Fault(
+    scheme === 'vault' ? 'VAULT_SECRET_MISSING' : 'SECRET_MISSING',
+    scheme === 'vault'
+      ? `the vault has no secret ${key} for stack ${stack}`
+      : `the secret reference ${ref} of stack ${stack} has no value`,
+    { data: { key } },
+  );
+}

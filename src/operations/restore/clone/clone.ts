@@ -1,0 +1,110 @@
+// Runs a clone or move: restores a stack under a new name, from the requested archive or from a fresh backup.
+
+import { Fault } from '../../../core/fault.ts';
+import { getActiveMove } from '../../backup/quiesce.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { planRestore } from '../plan/plan-restore.ts';
+import type { RestorePlan } from '../plan/restore-plan.ts';
+import { runOrResumeRestore } from '../run-or-resume.ts';
+import { withTransferHooks } from '../transfer-hooks.ts';
+import { type CloneOptions, type CloneRecord, cloneKey, getCloneRecord } from './clone-record.ts';
+import { moveStack } from './move.ts';
+import { type ClonePlan, findNameConflict } from './plan-clone.ts';
+
+/**
+ * Runs the plan and returns a summary. A second call with the same `id` resumes it. If the target does not become
+ * ready, it is removed, the source returns to its previous state, and the error is thrown.
+ */
+export async function runClone(ctx: OperationContext, plan: ClonePlan, options: CloneOptions): Promise<string> {
+  const { store, clock } = ctx.deps;
+  const { id } = options;
+  const { stack, target, operation } = plan;
+  let record: CloneRecord = getCloneRecord(ctx.deps, id) ?? {
+    id,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    backupAtMs: null,
+    archive: plan.archive,
+    restore: plan.restore,
+    phases: [],
+  };
+  const save = (change: Partial<CloneRecord>): void => {
+    record = { ...record, ...change };
+    store.putValue(cloneKey(id), record);
+  };
+  save({});
+  if (record.endedAtMs === 0) {
+    const completedPhases = {
+      has: (phase: string) => record.phases.includes(phase),
+      add: (phase: string) => save({ phases: [...record.phases, phase] }),
+    };
+    const { startedAtMs } = record;
+    const ensureArchive = async (move?: string): Promise<void> => {
+      if (record.archive !== null) return;
+      // A move can reuse an earlier backup only if the source has stayed stopped since then.
+      const canReuse = record.backupAtMs !== null && (move === undefined || getActiveMove(ctx, stack) === move);
+      const existing = canReuse ? await findBackupSince(ctx.deps, stack, record.backupAtMs ?? 0) : null;
+      if (existing === null) save({ backupAtMs: clock.nowMs() });
+      save({ archive: existing ?? (await options.backUpSource(stack, move)) });
+    };
+    const restoreTarget = async (): Promise<void> => {
+      // The clone record protects the archive from retention until the restore pins it.
+      if (record.restore === null)
+        save({ restore: await planTargetRestore(ctx, plan, record.archive ?? '', options.signal) });
+      if (record.restore === null) throw new Error('the clone has no restore plan');
+      await runOrResumeRestore(ctx, record.restore, { ...options, id: `${id}-${target}` });
+    };
+    await withTransferHooks(
+      ctx,
+      operation,
+      { from: stack, to: target },
+      { ...options, startedAtMs, completedPhases },
+      async () => {
+        if (operation === 'move')
+          await moveStack(ctx, plan, {
+            ...options,
+            record: () => record,
+            save,
+            ensureArchive,
+            restoreTarget,
+          });
+        else {
+          await ensureArchive();
+          await restoreTarget();
+        }
+      },
+    );
+    save({ endedAtMs: clock.nowMs() });
+  }
+  const from = `from archive ${(record.archive ?? '').slice(0, 12)}`;
+  return operation === 'move'
+    ? `moved ${stack} to ${target} ${from}; its old volumes are orphaned`
+    : `${target} is a clone of ${stack} ${from}`;
+}
+
+/** Finds a backup taken since `sinceMs`, so that a resumed operation does not repeat it. */
+async function findBackupSince({ archives }: Dependencies, stack: string, sinceMs: number): Promise<string | null> {
+  for (const listed of (await archives?.store.list()) ?? [])
+    if (
+      listed.kind === 'archive' &&
+      listed.stack === stack &&
+      listed.purpose === 'backup' &&
+      listed.madeAtMs >= sinceMs
+    )
+      return listed.id;
+  return null;
+}
+
+async function planTargetRestore(
+  ctx: OperationContext,
+  { stack, target, secrets, overrides }: ClonePlan,
+  archive: string,
+  signal: AbortSignal,
+): Promise<RestorePlan> {
+  const owner = await findNameConflict(ctx, target);
+  if (owner !== null) throw new Fault('PLAN_STALE', `the name ${target} is now used by ${owner}`);
+  const result = await planRestore(ctx, { ...overrides, stack, target, archive, secrets }, signal);
+  if (result.kind === 'wait') throw new Fault('PLAN_STALE', `cannot create ${target}: ${result.why}`);
+  return result.plan;
+}

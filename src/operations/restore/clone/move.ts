@@ -1,0 +1,201 @@
+// Moves a stack: stops the source, restores the target, then uninstalls the source. A failure restarts the source.
+import { asFault, Fault } from '../../../core/fault.ts';
+import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
+import type { LoadedFleet } from '../../../core/spec/loaded.ts';
+import type { Applied, Hold } from '../../../core/state/applied.ts';
+import { planFullStop } from '../../backup/backup-sources.ts';
+import {
+  deleteQuiesceRecords,
+  getActiveMove,
+  hasRestartedSinceMove,
+  quiesceStack,
+  unquiesceStack,
+} from '../../backup/quiesce.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { withHooks } from '../../hooks/run-phase.ts';
+import { acquireLeases, type HeldLeases } from '../../leases.ts';
+import { uninstall } from '../../lifecycle/uninstall.ts';
+import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { listUnfinishedRestores } from '../restore-record.ts';
+import { isTransientRestoreError } from '../run-or-resume.ts';
+import type { CloneOptions, CloneRecord } from './clone-record.ts';
+import { type ClonePlan, formatGitRemove } from './plan-clone.ts';
+
+interface MoveContext extends CloneOptions {
+  readonly record: () => CloneRecord;
+  readonly save: (change: Partial<CloneRecord>) => void;
+  readonly ensureArchive: (move: string) => Promise<void>;
+  readonly restoreTarget: () => Promise<void>;
+}
+
+const getCurrentHold = ({ store }: Dependencies, stack: string): Hold | null =>
+  store.holds(stack).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
+
+export async function moveStack(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { deps } = ctx;
+  const { store, clock } = deps;
+  const { id, signal, record, save } = move;
+  const { stack, target } = plan;
+  if (record().switchedAtMs === undefined) {
+    if (record().holdBefore === undefined) save({ holdBefore: getCurrentHold(deps, stack) });
+    // The hold keeps deploys and drift repair from starting the source.
+    if (record().failed === undefined) store.putHold(stack, createMovingHold(target, id, clock.nowMs()));
+    let leases: HeldLeases | null = null;
+    const lease = () => acquireLeases(deps, [stack], undefined, { outermost: true });
+    try {
+      const { failed } = record();
+      for (let attempt = 1; leases === null; attempt++) {
+        if (failed === undefined) {
+          if (plan.archive === null && record().backupAtMs !== null && (await isBackupStale(ctx, plan)))
+            save({ archive: null, backupAtMs: null, restore: null });
+          await move.ensureArchive(id);
+        }
+        leases = lease();
+        // The lease blocks other operations from here on. If Docker restarted the source earlier, the archive is stale.
+        if (failed !== undefined || plan.archive !== null || getActiveMove(ctx, stack) !== id) break;
+        if (!(await isBackupStale(ctx, plan))) break;
+        leases.release();
+        leases = null;
+        if (attempt === MAX_BACKUP_ATTEMPTS)
+          throw new Fault(
+            'PAYLOAD_CHANGED',
+            `cannot move ${stack}: its containers restarted during every backup attempt`,
+          );
+      }
+      if (failed !== undefined) throw new Fault(failed.code as Fault['code'], failed.message);
+      await stopSource(ctx, stack, id, signal);
+      save({ source: { stack, state: `stopped until ${target} is ready` } });
+      await move.restoreTarget();
+      if (!store.applied(target) || store.attempt(target))
+        throw new Fault('RESTORE_FAILED', `cannot complete the move of ${stack}: ${target} is not ready`);
+      save({ switchedAtMs: clock.nowMs() });
+    } catch (error) {
+      const fault = asFault(error, 'RESTORE_FAILED');
+      // The move will be resumed. Keep the source stopped so that the archive stays current.
+      if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+      save({ failed: { code: fault.code, message: deps.redact(fault.message) } });
+      await restartSource(ctx, plan, move);
+      throw fault;
+    } finally {
+      leases?.release();
+    }
+  }
+  await retireSource(ctx, plan, move);
+}
+
+/** The maximum number of backups of a source whose containers keep restarting. */
+const MAX_BACKUP_ATTEMPTS = 3;
+
+/**
+ * Returns true if the source may have written data since its backup. Returns false once the target's restore has
+ * started, because it is too late to include that data.
+ */
+async function isBackupStale(ctx: OperationContext, { stack, target }: ClonePlan): Promise<boolean> {
+  const { store } = ctx.deps;
+  const applied = store.applied(stack);
+  if (!applied || store.applied(target)) return false;
+  if (listUnfinishedRestores(ctx.deps).some((record) => record.plan.target === target)) return false;
+  return hasRestartedSinceMove(ctx, stack, applied.project, new Set(applied.desired.services.map(({ name }) => name)));
+}
+
+/** Stops every service, including any that was started after the backup. */
+async function stopSource(ctx: OperationContext, stack: string, move: string, signal: AbortSignal): Promise<void> {
+  const applied = ctx.deps.store.applied(stack);
+  if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
+  await quiesceStack(ctx, stack, applied.project, planFullStop(applied.desired), signal, move);
+}
+
+/**
+ * Restarts the source of a failed move. Containers that fail to start stay recorded as quiesced and are retried later.
+ */
+async function restartSource(ctx: OperationContext, { stack, archive }: ClonePlan, move: MoveContext): Promise<void> {
+  const { deps } = ctx;
+  const { id, record, save, note = () => {} } = move;
+  const { signal } = new AbortController();
+  let state = 'restarted unchanged';
+  try {
+    await unquiesceStack(ctx, stack, signal, id);
+  } catch (error) {
+    state = `is still stopped because its restart failed: ${deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
+    note(`${stack} ${state}`);
+  }
+  const applied = deps.store.applied(stack);
+  // The move's backup skipped the post-backup hooks, which need running services.
+  if (applied && archive === null && record().archive !== null)
+    try {
+      const { before } = selectOperationPhases('backup');
+      const completed = { has: (phase: string) => before.some((prePhase) => prePhase === phase), add() {} };
+      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runs: 'this' as const };
+      const attempt = record().startedAtMs;
+      await withHooks(ctx, subject, 'backup', { signal, note, attempt, completed }, async () => {});
+    } catch (error) {
+      note(`the post-backup hooks of ${stack} failed: ${deps.redact(asFault(error, 'HOOK_FAILED').message)}`);
+    }
+  const { holdBefore } = record();
+  if (holdBefore) deps.store.putHold(stack, holdBefore);
+  else deps.store.deleteHold(stack, 'held', '');
+  save({ source: { stack, state } });
+}
+
+/** Uninstalls the source once the target is ready. If git still declares the source, a hold prevents its redeploy. */
+async function retireSource(
+  ctx: OperationContext,
+  { stack, target }: ClonePlan,
+  { id, signal, save }: MoveContext,
+): Promise<void> {
+  const { store, clock } = ctx.deps;
+  deleteQuiesceRecords(ctx, stack);
+  const fleet = await readFleet(ctx);
+  const declared = fleet?.stacks.get(stack);
+  // Any invalid file might declare the source, which would then be deployed as soon as the file is fixed.
+  const isUnreadable =
+    !fleet || fleet.broken.has(stack) || fleet.diagnostics.some(({ severity }) => severity === 'error');
+  const help = declared
+    ? `run ${formatGitRemove(declared)}; resuming ${stack} or changing it in git redeploys it on its old volumes alongside ${target}`
+    : isUnreadable
+      ? `if an unreadable file declares ${stack}, remove that declaration from git; resuming ${stack} redeploys it on its old volumes alongside ${target}`
+      : '';
+  const hold: Hold = {
+    ...createMovedHold(target, help, clock.nowMs()),
+    ...(declared ? { whileDeclared: declared.sourceDigest } : {}),
+  };
+  const applied = store.applied(stack);
+  if (applied) {
+    store.putHold(stack, hold);
+    await uninstallSource(ctx, applied, `request ${id}`, signal);
+  }
+  if (help === '') store.deleteHold(stack, 'held', '');
+  // The uninstall deleted the stack's state, including the hold.
+  else store.putHold(stack, hold);
+  const state = `uninstalled; its volumes are orphaned${help === '' ? '' : `, and git still declares it: ${help}`}`;
+  save({ source: { stack, state } });
+}
+
+/** Returns null if the fleet is unreadable, which must not block the removal of the stopped source. */
+async function readFleet(ctx: OperationContext): Promise<LoadedFleet | null> {
+  try {
+    return (await readCurrentFleet(ctx))?.fleet ?? null;
+  } catch (error) {
+    if (error instanceof Fault) return null;
+    throw error;
+  }
+}
+
+/** Retries without hooks if they fail, because they may need the services that the move has stopped. */
+async function uninstallSource(
+  ctx: OperationContext,
+  applied: Applied,
+  trigger: string,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await uninstall(ctx, applied, trigger, signal);
+  } catch (error) {
+    if (!(error instanceof Fault) || error.code !== 'HOOK_FAILED' || signal.aborted) throw error;
+    const { hooks: _hooks, ...withoutHooks } = applied;
+    await uninstall(ctx, withoutHooks, trigger, signal);
+  }
+}

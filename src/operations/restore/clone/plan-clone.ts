@@ -1,0 +1,259 @@
+// Plans a clone or move and checks for conflicts with the source stack.
+import { listAnonymousMounts } from '../../../core/diff/containers.ts';
+import type { Clone } from '../../../core/spec/kinds/request.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { parseDocument } from '../../../core/spec/yaml.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { getSyntheticCommit } from '../../archive/synthetic-commit.ts';
+import { describeAnonymousVolume } from '../../backup/data-locations.ts';
+import type { OperationContext } from '../../context.ts';
+import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { usesVaultSecrets } from '../../resolve/cache.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
+import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
+import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
+import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
+import type { RestorePlan, RestoreRequest } from '../plan/restore-plan.ts';
+import { findSharedDataConflict } from '../plan/shared-data.ts';
+
+export type CloneRequest = Pick<
+  Clone,
+  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration'
+> & { readonly kind: 'Clone' | 'Move'; readonly target?: string; readonly secrets?: Clone['secrets'] };
+
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
+export interface ClonePlan {
+  readonly operation: 'clone' | 'move';
+  readonly stack: string;
+  readonly target: string;
+  /** Null means that the live stack is backed up as part of the operation. */
+  readonly archive: string | null;
+  readonly secrets: 'copy' | 'mint';
+  readonly overrides: Omit<RestoreRequest, 'stack' | 'target' | 'archive' | 'secrets' | 'safety' | 'then'>;
+  /** The digest of the deployed source stack, or null if it is not deployed. */
+  readonly live: string | null;
+  /** Null until there is an archive to plan from. */
+  readonly restore: RestorePlan | null;
+  /** The plan's description for display. It is excluded from the digest. */
+  readonly lines: readonly string[];
+}
+
+export type ClonePlanResult =
+  | { readonly kind: 'plan'; readonly plan: ClonePlan }
+  /** The request is valid but cannot run yet. */
+  | { readonly kind: 'wait'; readonly why: string };
+
+export const computeCloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
+  sha256(canonicalJson({ ...content, restore: restorePlan && computeRestoreDigest(restorePlan) }));
+
+/** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */
+export async function planClone(
+  ctx: OperationContext,
+  request: CloneRequest,
+  signal: AbortSignal,
+): Promise<ClonePlanResult> {
+  const { deps } = ctx;
+  const { store } = deps;
+  const { payloads } = requireArchiveTools(deps);
+  const wait = (why: string): ClonePlanResult => ({ kind: 'wait', why });
+  const operation = request.kind === 'Move' ? 'move' : 'clone';
+  const { stack, target, archive = null, vars, integrate, skipIntegration } = request;
+  if (request.node !== undefined && request.node !== 'local')
+    return wait(`this version does not support a ${operation} to node ${request.node}`);
+  if (target === undefined || target === stack)
+    return wait(`cannot ${operation} ${stack} without a new name: set \`target\``);
+  const owner = await findNameConflict(ctx, target);
+  if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
+  const applied = store.applied(stack);
+  if (!applied && (archive === null || operation === 'move'))
+    return wait(`stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}`);
+  if (operation === 'move') {
+    const consumer = await findConsumer(ctx, stack);
+    if (consumer !== null)
+      return wait(`stack ${consumer} integrates ${stack}: remove that integration before the move`);
+    for (const container of await observeProjectContainers(ctx, stack)) {
+      const [path] = listAnonymousMounts(container);
+      if (path)
+        return wait(
+          `${describeAnonymousVolume(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
+        );
+    }
+    for (const { name, external } of applied?.desired.volumes ?? []) {
+      const volume = external ? null : await payloads.inspectVolume(name, signal);
+      if (volume && isStoredOutsideDocker(volume) && !isTmpfsVolume(volume))
+        return wait(
+          `volume ${name} is stored outside Docker and would be copied to the local disk: declare it external to leave it in place`,
+        );
+    }
+  } else if (applied) {
+    // A clone's hooks act on its providers, so they would set the clone's new passwords in the original's database.
+    for (const [plug, provider] of Object.entries(
+      (await loadStackAtRevision(ctx, applied.revision, stack)).stack.integrate,
+    ))
+      if (integrate?.[plug] === undefined && !skipIntegration?.includes(plug))
+        return wait(
+          `${target} would use the data that ${stack} stores in ${provider}: clone ${provider} first and create a new request with --integrate ${plug}=ITS-CLONE, or use ${plug}=${provider} to share the data`,
+        );
+  }
+  // A move keeps the source's current ports, even if the requested archive is older.
+  const currentPorts = operation === 'move' && applied ? getSyntheticCommit(store, applied.revision)?.ports : undefined;
+  const ports = currentPorts || request.ports ? mergePortOverrides(currentPorts, request.ports) : undefined;
+  const overrides = {
+    ...(vars ? { vars } : {}),
+    ...(ports ? { ports } : {}),
+    ...(integrate ? { integrate } : {}),
+    ...(skipIntegration ? { skipIntegration } : {}),
+  };
+  const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');
+  let restorePlan: RestorePlan | null = null;
+  if (archive !== null) {
+    // The source and target of a move never run at the same time, so the target can reuse the source's ports.
+    const stopped = operation === 'move' && applied ? [applied] : [];
+    const restoreRequest = { ...overrides, stack, target, archive, secrets };
+    const result = await planRestore(ctx, restoreRequest, signal, undefined, stopped);
+    if (result.kind === 'wait') return result;
+    restorePlan = result.plan;
+  } else {
+    if (usesVaultSecrets(deps, stack)) await deps.vault?.check();
+    // Check for conflicts now. The restore planner would only find them after the backup has been taken.
+    rejectAmbiguousPorts(
+      ports,
+      (service) => applied?.desired.services.find(({ name }) => name === service)?.ports.length === 1,
+    );
+    const running = operation === 'move' ? null : applied;
+    const port = running?.desired.services
+      .filter(({ name, replicas }) => replicas > 0 && !Object.hasOwn(ports ?? {}, name))
+      .flatMap((service) =>
+        service.ports.filter((mapping) => mapping.published > 0).map((mapping) => ({ service, mapping })),
+      )[0];
+    if (port)
+      return wait(
+        `port ${port.mapping.published} of service ${port.service.name} is already published by ${stack}: set other \`ports\` for the clone`,
+      );
+    // Overridden variables may change the mounts. The restore planner checks that case once the archive exists.
+    if (running && !vars) {
+      const shared = await findSharedDataConflict(
+        ctx,
+        stack,
+        (await loadDeployedSubject(ctx, running, signal)).resolved,
+        signal,
+      );
+      if (shared !== null) return wait(shared);
+    }
+    const fixed = applied ? await findFixedContainerName(ctx, applied) : null;
+    if (fixed !== null)
+      return wait(
+        `service ${fixed.name} has the fixed container_name ${fixed.containerName}, which ${stack} still uses ${operation === 'move' ? `until ${target} is ready` : 'while the clone runs'}: remove it from ${stack} first`,
+      );
+  }
+  const plan: ClonePlan = {
+    operation,
+    stack,
+    target,
+    archive,
+    secrets,
+    overrides,
+    live: applied?.desired.digest ?? null,
+    restore: restorePlan,
+    lines: [],
+  };
+  const declared = operation === 'move' ? (await readCurrentFleet(ctx))?.fleet.stacks.get(stack) : undefined;
+  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared) } };
+}
+
+/** `declared` is the source stack of a move, if git declares it. */
+function describeClonePlan(
+  { operation, stack, target, archive, secrets, restore: restorePlan }: ClonePlan,
+  declared: LoadedStack | undefined,
+): readonly string[] {
+  return [
+    `${operation} ${stack} to ${target}`,
+    ...(operation === 'move'
+      ? [
+          archive === null
+            ? `${stack} is stopped and all its volumes are archived, except the paths in \`backup.exclude\`; it stays stopped while ${target} is created from that archive`
+            : `${stack} is stopped and ${target} is created from the requested archive; newer data remains only in the volumes of ${stack}`,
+          `if ${target} does not become ready, ${stack} is restarted unchanged`,
+        ]
+      : archive === null
+        ? [`${stack} is backed up first, and ${target} is created from that archive; ${stack} stays deployed`]
+        : []),
+    secrets === 'copy'
+      ? `the secrets of ${stack} are copied`
+      : `the secrets of ${stack} are not copied: generated secrets get new values, and data rebuilt from a dump uses them; copied volumes keep any old secret stored inside them, such as a database password; env and secret files are copied unchanged`,
+    ...(restorePlan?.lines ?? []),
+    ...(operation === 'move'
+      ? [
+          `once ${target} is ready, ${stack} is uninstalled and held; its volumes stay and are listed as orphaned`,
+          ...(declared === undefined
+            ? []
+            : [
+                `git still declares ${stack}: run ${formatGitRemove(declared)} after the move, or the next change to it redeploys ${stack} on its old volumes alongside ${target}`,
+              ]),
+        ]
+      : []),
+  ];
+}
+
+/**
+ * Finds a service with a literal `container_name`, which would collide under any stack name. The restore planner checks
+ * interpolated names once the archive exists.
+ */
+async function findFixedContainerName(ctx: OperationContext, { stack, revision, desired }: Applied) {
+  const fixed = desired.services.filter(({ replicas, containerName }) => replicas > 0 && containerName !== null);
+  if (fixed.length === 0) return null;
+  const { layout, files } = (await loadStackAtRevision(ctx, revision, stack)).stack;
+  const texts = layout.kind === 'app' ? [layout.app.template.text] : [];
+  for (const path of layout.kind === 'compose' ? layout.files : []) {
+    const file = files.find((candidate) => candidate.path === path);
+    if (file) texts.push(Buffer.from(await ctx.deps.source.blob(file.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8'));
+  }
+  const documents = texts.map(
+    (text) =>
+      parseDocument('compose.yaml', text).parsed?.value as
+        | { readonly services?: Readonly<Record<string, { readonly container_name?: unknown } | null>> | null }
+        | null
+        | undefined,
+  );
+  return (
+    fixed.find(({ name, containerName }) =>
+      documents.some((file) => file?.services?.[name]?.container_name === containerName),
+    ) ?? null
+  );
+}
+
+/**
+ * Describes what already uses a stack name, or returns null. Leftover volumes count, since the new stack would mount
+ * them.
+ */
+export async function findNameConflict(ctx: OperationContext, target: string): Promise<string | null> {
+  const { store } = ctx.deps;
+  if (store.applied(target)) return 'a deployed stack';
+  if (store.attempt(target)) return 'an unfinished deploy';
+  const { observed } = await ctx.observer.observe('known');
+  const container = observed.containers.find((container) => container.project === target);
+  if (container) return `container ${container.name}`;
+  const volume = observed.volumes.find((candidate) => candidate.project === target);
+  return volume ? `volume ${volume.name}` : null;
+}
+
+/** Finds a declared or deployed stack that integrates the provider. */
+async function findConsumer(ctx: OperationContext, provider: string): Promise<string | null> {
+  const uses = (consumer: { readonly integrate: Readonly<Record<string, string>> } | undefined): boolean =>
+    consumer !== undefined && Object.values(consumer.integrate).includes(provider);
+  const live = await readCurrentFleet(ctx);
+  for (const consumer of live?.fleet.stacks.values() ?? []) if (uses(consumer)) return consumer.name;
+  for (const { stack, revision } of ctx.deps.store.allApplied())
+    if (stack !== provider && uses((await ctx.reader.read(revision)).fleet.stacks.get(stack))) return stack;
+  return null;
+}
+
+/** Names the whole project directory, because a Compose project is discovered even without a Stack document. */
+export const formatGitRemove = ({ layout, place }: LoadedStack): string =>
+  layout.kind === 'compose' && layout.directory !== ''
+    ? `\`git rm -r ${layout.directory}\``
+    : `\`git rm ${place.file}\``;

@@ -1,0 +1,135 @@
+// Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
+// write.
+
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Generation } from '../../core/render/variant.ts';
+import type { Store } from '../../ports/store.ts';
+
+export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
+
+const generationKey = (stack: string): string => `generation/${stack}`;
+
+export const getGeneration = (store: Store, stack: string): Generation | null =>
+  (store.value(generationKey(stack)) as Generation | undefined) ?? null;
+
+/** Null resets the stack to the volumes and folders that its Compose files declare. */
+export function putGeneration(store: Store, stack: string, generation: Generation | null): void {
+  if (generation === null) store.deleteValue(generationKey(stack));
+  else store.putValue(generationKey(stack), generation);
+}
+
+/** Call this after the stack's volumes are removed. Folder entries stay, because the folders may still hold data. */
+export function clearGenerationVolumes(store: Store, stack: string): void {
+  const { folders } = getGeneration(store, stack) ?? NO_GENERATION;
+  putGeneration(store, stack, Object.keys(folders).length === 0 ? null : { volumes: {}, folders });
+}
+
+/** Volumes and folders that `after` does not list keep their location. */
+export const mergeGenerations = (before: Generation | null, after: Generation): Generation => ({
+  volumes: { ...before?.volumes, ...after.volumes },
+  folders: { ...before?.folders, ...after.folders },
+});
+
+/** Each generation has its own directory inside the stack's tree, where backups can find it. */
+export const GENERATION_FOLDER = /^\.generation-\d+\//;
+export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
+/** Returns the folder's declared path, without a generation prefix. */
+export const stripGenerationPrefix = (path: string): string => path.replace(GENERATION_FOLDER, '');
+export const generationVolume = (project: string, key: string, number: number): string =>
+  `${project}_${key}_g${number}`;
+
+/** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
+export function findNewestGeneration(store: Store, stack: string): number {
+  const live = getGeneration(store, stack) ?? NO_GENERATION;
+  const names = [
+    ...Object.values(live.volumes),
+    ...Object.values(live.folders),
+    ...listRetainedData(store)
+      .filter((retained) => retained.stack === stack)
+      .map((retained) => retained.name),
+  ];
+  return Math.max(0, ...names.map(parseGenerationNumber));
+}
+
+/** Returns 0 if the volume or folder name has no generation number. */
+const parseGenerationNumber = (name = ''): number => Number(/(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
+
+/**
+ * Rebuilds the generation record from Docker after the state was lost or replaced by an older copy. Otherwise the next
+ * deploy would revert to the pre-restore data or to an empty volume.
+ */
+export function rediscoverGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
+  const observed = listRestoredData(stack, treeDir, index);
+  if (observed.length === 0) return;
+  const stored = getGeneration(store, stack) ?? NO_GENERATION;
+  const newer = observed.filter(
+    ({ kind, key, name }) => parseGenerationNumber(name) > parseGenerationNumber(stored[kind][key]),
+  );
+  if (newer.length === 0) return;
+  // Ignore the data of restores that have a record: they may still be staging or rolling back.
+  const restores = [...store.values('restore/').values()] as { plan: { target: string; generation: Generation } }[];
+  const unknown = newer
+    .filter(
+      ({ kind, key, name }) =>
+        !restores.some(({ plan }) => plan.target === stack && plan.generation[kind][key] === name),
+    )
+    .sort((a, b) => parseGenerationNumber(a.name) - parseGenerationNumber(b.name));
+  const newest = (kind: keyof Generation) =>
+    Object.fromEntries(unknown.filter((entry) => entry.kind === kind).map(({ key, name }) => [key, name]));
+  if (unknown.length > 0)
+    putGeneration(store, stack, mergeGenerations(stored, { volumes: newest('volumes'), folders: newest('folders') }));
+}
+
+/**
+ * Lists the restored data that the stack mounts. If it has no containers, lists all restored volumes of its project.
+ */
+function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) {
+  const containers = listProjectContainers(index, stack);
+  const mounts = containers.flatMap((container) => container.mounts);
+  const volumes =
+    containers.length === 0 ? index.observed.volumes : mounts.flatMap(({ name }) => index.volumes.get(name) ?? []);
+  return [
+    ...volumes
+      .filter((volume) => volume.isRestored && volume.project === stack)
+      .map(({ key, name }) => ({ kind: 'volumes' as const, key, name })),
+    ...mounts
+      .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
+      .filter((path) => GENERATION_FOLDER.test(path))
+      .map((name) => ({ kind: 'folders' as const, key: stripGenerationPrefix(name), name })),
+  ];
+}
+
+/** Returns the files to write. A file inside a restored folder is also written to that folder's current generation. */
+export function addGenerationCopies<File extends { readonly path: string; readonly isSealed?: boolean }>(
+  files: readonly File[],
+  generation: Generation | null,
+): readonly File[] {
+  const folders = Object.entries(generation?.folders ?? {});
+  return files.flatMap((file) => [
+    file,
+    ...folders.flatMap(([path, to]) =>
+      // A restore writes sealed files into the folder once, as data.
+      !file.isSealed && file.path.startsWith(`${path}/`) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
+    ),
+  ]);
+}
+
+/** A volume or folder that a restore replaced and that is kept for a grace period. */
+export interface RetainedData {
+  readonly kind: 'volume' | 'folder';
+  /** The Docker volume name or the absolute path of the folder. */
+  readonly name: string;
+  readonly stack: string;
+  readonly restore: string;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+const retainedKey = (name: string): string => `kept/${name}`;
+
+export const listRetainedData = (store: Store): readonly RetainedData[] =>
+  [...store.values('kept/').values()] as RetainedData[];
+export const putRetainedData = (store: Store, retained: RetainedData): void =>
+  store.putValue(retainedKey(retained.name), retained);
+export const deleteRetainedRecord = (store: Store, name: string): void => store.deleteValue(retainedKey(name));

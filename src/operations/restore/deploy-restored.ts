@@ -1,0 +1,69 @@
+// Evaluates and deploys one stack for a restore, its first boot or its rollback.
+import { Fault } from '../../core/fault.ts';
+import type { Applied, Attempt } from '../../core/state/applied.ts';
+import type { OperationContext } from '../context.ts';
+import { deploy } from '../deploy/deploy.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
+
+/** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
+export async function evaluateForRestore(
+  ctx: OperationContext,
+  stack: string,
+  commit: string,
+  stopped: readonly Applied[] = [],
+): Promise<EvaluatedStack> {
+  const snapshot = await ctx.reader.read(commit);
+  const leaving: OutgoingStacks = { ...NO_OUTGOING_STACKS, quiesced: stopped };
+  const [result] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]), leaving);
+  if (result?.kind === 'judged') return result;
+  if (result?.kind === 'refused') throw result.fault;
+  const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
+  throw new Fault(
+    'ARCHIVE_INVALID',
+    `cannot restore stack ${stack}: ${diagnostic?.summary ?? 'its declaration is unreadable'}`,
+    {
+      data: { stack, code: diagnostic?.code ?? '', detail: diagnostic?.detail ?? '' },
+    },
+  );
+}
+
+/** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
+export async function deployForRestore(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  operation: 'restore' | 'heal',
+  signal: AbortSignal,
+): Promise<EvaluatedStack> {
+  const { store, clock } = ctx.deps;
+  const { digest } = evaluated.resolved.desired;
+  const previous = store.attempt(evaluated.name);
+  const attempt: Attempt =
+    previous?.digest === digest && previous.operation === operation
+      ? previous
+      : {
+          stack: evaluated.name,
+          digest,
+          revision: evaluated.snapshot.revision.commit,
+          count: 0,
+          startedAtMs: clock.nowMs(),
+          operation,
+          completedPhases: [],
+          converged: false,
+          lastFault: null,
+        };
+  store.putAttempt(attempt);
+  const outcome = await deploy({
+    ctx,
+    stacks: [{ ...evaluated, attempt }],
+    layers: [[evaluated.name]],
+    trigger: 'restore',
+    operation: 'restore',
+    signal,
+  });
+  const fault = outcome.failures.get(evaluated.name);
+  if (fault) throw fault;
+  if (store.attempt(evaluated.name) !== null)
+    throw new Fault('CANCELLED', `the deploy of ${evaluated.name} did not finish`);
+  return ctx.evaluator.reevaluate(evaluated, await ctx.observer.observe([evaluated.resolved.desired.project]));
+}

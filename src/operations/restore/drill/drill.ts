@@ -1,0 +1,353 @@
+// Tests the newest backups of a stack and its providers: restores them in isolation, runs the `test` hooks and cleans
+// up.
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
+import type { Store } from '../../../ports/store.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { deleteSyntheticCommits } from '../../archive/synthetic-commit.ts';
+import { clearVerification } from '../../archive/verification-records.ts';
+import { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
+import { runPhase } from '../../hooks/run-phase.ts';
+import { acquireLeases, type HeldLeases } from '../../leases.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { findNameConflict } from '../clone/plan-clone.ts';
+import { putGeneration } from '../data-generations.ts';
+import { toFirstBootName } from '../first-boot.ts';
+import { planRestore } from '../plan/plan-restore.ts';
+import { restore } from '../restore.ts';
+import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from '../restore-record.ts';
+import {
+  type ActiveDrillRecord,
+  drilledKey,
+  drillKey,
+  type LastDrill,
+  lastDrillKey,
+  lastVerifiedKey,
+  listActiveDrills,
+} from './drill-record.ts';
+import { createDrillVault } from './drill-vault.ts';
+
+/** All drills share one lease, so only one runs at a time. */
+const DRILL_LEASE = '@drill';
+const SUFFIX = '-drill';
+export const toDrillName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+const pinKey = (archive: string): string => `archive-pin/${archive}`;
+
+export interface DrillOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  readonly trigger?: string;
+}
+
+/**
+ * Throws ARCHIVE_MISSING if there is no backup, LOCK_HELD while another drill runs, or the error that failed the drill.
+ * The drill's resources are removed in every case; a failed cleanup is retried later.
+ */
+export async function drill(ctx: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
+  const { deps } = ctx;
+  const { store, clock, redact } = deps;
+  requireArchiveTools(deps);
+  const leases = acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
+  try {
+    await cleanUpDrills(ctx, options.signal);
+    const run: RunRecord = {
+      id: clock.id(),
+      stack,
+      operation: 'drill',
+      trigger: options.trigger ?? 'cli',
+      revision: store.applied(stack)?.revision ?? '',
+      digest: '',
+      startedAtMs: clock.nowMs(),
+      endedAtMs: 0,
+      outcome: 'running',
+      message: '',
+      changes: [],
+    };
+    const hooks: HookRecord[] = [];
+    const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
+      store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message });
+    store.putRun(run);
+    let archive = '';
+    try {
+      const summary = await restoreAndTest(ctx, stack, run.id, options, (id) => (archive = id), hooks);
+      return recordResult(deps, run, { archive, outcome: 'verified', code: '', message: summary }, finishRun);
+    } catch (error) {
+      const fault = asFault(error, options.signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+      if (options.signal.aborted || fault.code === 'CANCELLED') finishRun('cancelled', redact(fault.message));
+      else
+        recordResult(
+          deps,
+          run,
+          { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) },
+          finishRun,
+        );
+      throw fault;
+    } finally {
+      // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
+      // retry.
+      await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
+        options.note?.(`drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
+      );
+    }
+  } finally {
+    leases.release();
+  }
+}
+
+function recordResult(
+  { store, clock }: Dependencies,
+  run: RunRecord,
+  result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
+  finishRun: (outcome: RunRecord['outcome'], message: string) => void,
+): LastDrill {
+  const { stack, startedAtMs } = run;
+  const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
+  const isVerified = result.outcome === 'verified';
+  store.putValue(lastDrillKey(stack), last);
+  if (isVerified) {
+    store.putValue(drilledKey(result.archive), last.atMs);
+    store.putValue(lastVerifiedKey(stack), { archive: result.archive, atMs: last.atMs });
+  }
+  // Damage invalidates the archive's earlier verification results.
+  else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
+    clearVerification(store, result.archive);
+  const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
+  store.appendEvent({
+    atMs: last.atMs,
+    stack,
+    level: isVerified ? 'info' : 'error',
+    reason: isVerified ? 'Drilled' : 'DrillFailed',
+    message: `${prefix}${result.message}`,
+    revision: run.revision,
+  });
+  finishRun(isVerified ? 'succeeded' : 'failed', `${prefix}${result.message}`);
+  return last;
+}
+
+/** Returns a summary of the successful drill. */
+async function restoreAndTest(
+  ctx: OperationContext,
+  stack: string,
+  id: string,
+  { signal, note = () => {} }: DrillOptions,
+  onArchive: (archive: string) => void,
+  hooks: HookRecord[],
+): Promise<string> {
+  const { deps } = ctx;
+  const { store, clock } = deps;
+  const order = await listDrillMembers(deps, stack, onArchive);
+  const members = order.map((member) => ({ ...member, scratch: toDrillName(member.stack) }));
+  await assertNamesFree(ctx, members);
+  const names = members.flatMap(({ scratch }) => [toFirstBootName(scratch), scratch]);
+  const record: ActiveDrillRecord = {
+    id,
+    stack,
+    startedAtMs: clock.nowMs(),
+    archives: members.map((member) => member.archive),
+    names,
+    pinsBefore: Object.fromEntries(
+      members.map(({ archive }) => [archive, (store.value(pinKey(archive)) as string | undefined) ?? null]),
+    ),
+  };
+  // Store the record before creating anything, so that cleanup also works after a crash.
+  store.putValue(drillKey(id), record);
+  const isolatedCtx = createIsolatedContext(ctx);
+  for (const [index, { stack: original, archive, scratch, providers }] of members.entries()) {
+    signal.throwIfAborted();
+    note(`restoring ${original} as ${scratch} from ${archive.slice(0, 12)}`);
+    const planned = await planRestore(
+      isolatedCtx,
+      {
+        stack: original,
+        target: scratch,
+        archive,
+        safety: 'none',
+        integrate: Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toDrillName(name)])),
+        enclosed: Object.values(providers).map(toDrillName),
+      },
+      signal,
+    );
+    if (planned.kind === 'wait') throw new Fault('RESTORE_FAILED', planned.why);
+    await restore(isolatedCtx, planned.plan, {
+      signal,
+      id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
+      note: (line) => note(`${scratch}: ${line}`),
+      backup: () => Promise.reject(new Error('a drill has no live data to back up')),
+    });
+  }
+  const scratch = toDrillName(stack);
+  const applied = store.applied(scratch);
+  if (!applied) throw new Error(`restored stack ${scratch} has no applied state`);
+  note('running the test hooks');
+  const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runs: 'this' as const };
+  const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
+  const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
+  if (!result) return 'restored and healthy; the stack has no `test` hooks';
+  hooks.push(toHookRecord(result.state));
+  clearHookRun(isolatedCtx, result);
+  if (result.fault) throw result.fault;
+  return 'restored, and the `test` hooks passed';
+}
+
+interface DrillMember {
+  readonly stack: string;
+  readonly archive: string;
+  /** Maps each plug to its provider stack. */
+  readonly providers: Readonly<Record<string, string>>;
+}
+
+/** Lists providers first, each with its newest backup. A drill never connects to a live provider. */
+async function listDrillMembers(
+  deps: Dependencies,
+  stack: string,
+  onArchive: (archive: string) => void,
+): Promise<readonly DrillMember[]> {
+  const { archives } = requireArchiveTools(deps);
+  // The store lists the newest archive first.
+  const listed = await archives.store.list();
+  const members: DrillMember[] = [];
+  const seen = new Set<string>();
+  const add = async (name: string, plug: string | null): Promise<void> => {
+    if (seen.has(name)) return;
+    seen.add(name);
+    const newest = listed.find(
+      (entry) => entry.kind === 'archive' && entry.stack === name && entry.purpose === 'backup',
+    );
+    if (!newest)
+      throw new Fault(
+        'ARCHIVE_MISSING',
+        plug === null
+          ? `cannot drill ${name}: it has no archive; back it up first`
+          : `plug \`${plug}\` needs stack ${name}, which has no archive; back it up first, because a drill never uses a live provider`,
+      );
+    if (plug === null) onArchive(newest.id);
+    const { manifest } = await readArchive(archives, newest.id);
+    const providers = Object.fromEntries(Object.entries(manifest.integrate).map(([key, edge]) => [key, edge.provider]));
+    for (const [key, provider] of Object.entries(providers)) await add(provider, key);
+    members.push({ stack: name, archive: newest.id, providers });
+  };
+  await add(stack, null);
+  return members;
+}
+
+/** Rejects scratch names that are in use, because the cleanup removes everything under those names. */
+async function assertNamesFree(ctx: OperationContext, members: readonly { readonly scratch: string }[]): Promise<void> {
+  const live = await readCurrentFleet(ctx);
+  const names = new Set<string>();
+  for (const { scratch } of members) {
+    if (names.has(scratch))
+      throw new Fault('USAGE', `cannot run the drill: two stacks would get the temporary name ${scratch}`);
+    names.add(scratch);
+    for (const name of [scratch, toFirstBootName(scratch)]) {
+      const isDeclared = live?.fleet.stacks.has(name) || live?.fleet.broken.has(name);
+      const owner = isDeclared ? 'a declared stack' : await findNameConflict(ctx, name);
+      if (owner !== null)
+        throw new Fault('USAGE', `cannot run the drill: its temporary name ${name} is already used by ${owner}`);
+    }
+  }
+}
+
+/** Creates a context that keeps secrets in memory, blocks HTTP hooks and skips `backup` hook actions. */
+function createIsolatedContext({ deps }: OperationContext): OperationContext {
+  const isolatedCtx = new OperationContext({
+    ...deps,
+    vault: createDrillVault(deps.clock, deps.hide),
+    net: {
+      http: ({ url }) =>
+        Promise.reject(
+          new Fault(
+            'HOOK_FAILED',
+            `cannot request ${url}: HTTP hooks are blocked during a drill; use a job in a container`,
+          ),
+        ),
+      lookup: async () => [],
+    },
+  });
+  isolatedCtx.createArchive = async () => {};
+  return isolatedCtx;
+}
+
+/**
+ * Deletes the stack state of interrupted drills, so that their hooks are not resumed. Call it before resuming other
+ * work. It does nothing while a drill is running.
+ */
+export function abandonInterruptedDrills(deps: Dependencies): void {
+  const { store } = deps;
+  const leases = listActiveDrills(store).length === 0 ? null : tryAcquireLease(deps);
+  if (leases === null) return;
+  for (const { names } of listActiveDrills(store)) for (const name of names) store.deleteStack(name);
+  leases.release();
+}
+
+function tryAcquireLease(deps: Dependencies): HeldLeases | null {
+  try {
+    return acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
+    throw error;
+  }
+}
+
+/** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
+export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  if (listActiveDrills(ctx.deps.store).length === 0) return [];
+  const leases = tryAcquireLease(ctx.deps);
+  if (leases === null) return [];
+  try {
+    return await cleanUpDrills(ctx, signal);
+  } finally {
+    leases.release();
+  }
+}
+
+/** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
+async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const { store } = ctx.deps;
+  const cleaned: string[] = [];
+  for (const record of listActiveDrills(store)) {
+    // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
+    // volumes of another project.
+    const names = [...record.names].reverse();
+    for (const name of names) {
+      store.deleteStack(name);
+      await ctx.deps.engine.down(name, signal);
+    }
+    for (const name of names) await removeScratchStack(ctx, name, signal);
+    deleteRestoreRecords(store, record);
+    store.deleteValue(drillKey(record.id));
+    cleaned.push(record.stack);
+  }
+  return cleaned;
+}
+
+async function removeScratchStack(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
+  const { deps } = ctx;
+  const { store, files, settings } = deps;
+  const { payloads } = requireArchiveTools(deps);
+  const { volumes } = (await ctx.observer.observe('known')).observed;
+  for (const volume of volumes)
+    if (volume.project === name) {
+      await payloads.removeVolume(volume.name, signal);
+      store.deleteValue(`owned/${volume.name}`);
+    }
+  await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
+  deleteSyntheticCommits(store, name, new Set());
+  putGeneration(store, name, null);
+  for (const prefix of ['previous', 'refused', 'installing', 'heals', 'secrets'])
+    store.deleteValue(`${prefix}/${name}`);
+  // A deploy may have finished and stored new state since the cleanup began.
+  store.deleteStack(name);
+}
+
+function deleteRestoreRecords(store: Store, { id, names, pinsBefore }: ActiveDrillRecord): void {
+  for (const key of store.values(`${restoreKey(`${DRILL_RESTORE_PREFIX}${id}`)}-`).keys()) store.deleteValue(key);
+  for (const [archive, previousPin] of Object.entries(pinsBefore)) {
+    // Keep a pin that another operation has set in the meantime.
+    if (!names.some((name) => store.value(pinKey(archive)) === restorePin(name))) continue;
+    if (previousPin === null) store.deleteValue(pinKey(archive));
+    else store.putValue(pinKey(archive), previousPin);
+  }
+}

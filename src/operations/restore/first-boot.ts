@@ -1,0 +1,111 @@
+// Rebuilds staged volumes from dumps by running the restore jobs in an isolated, temporary copy of the stack.
+
+import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { sortByStartOrder } from '../../core/state/start-order.ts';
+import { requireArchiveTools } from '../archive/read-archive.ts';
+import { protectSealed } from '../archive/sealed-files.ts';
+import {
+  computeSyntheticId,
+  createSyntheticFile,
+  putSyntheticCommit,
+  type SyntheticCommit,
+} from '../archive/synthetic-commit.ts';
+import type { OperationContext } from '../context.ts';
+import { clearHookRun } from '../hooks/run-history.ts';
+import { runPhase } from '../hooks/run-phase.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { observeProjectContainers } from '../runtime/project-containers.ts';
+import { putGeneration } from './data-generations.ts';
+import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { setSecretRedirect } from './first-boot-secrets.ts';
+import type { RestorePlan } from './plan/restore-plan.ts';
+
+export interface BootOptions {
+  readonly signal: AbortSignal;
+  readonly note: (line: string) => void;
+}
+
+const SUFFIX = '-boot1';
+export const toFirstBootName = (target: string): string => `${target.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+
+const buildRestoreHooks = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
+
+/** Declares the stack under its temporary name, with no published ports and only the restore jobs as hooks. */
+function buildBootCommit(plan: RestorePlan): SyntheticCommit {
+  const name = toFirstBootName(plan.target);
+  const files = plan.made.files.map((file) => {
+    if (file.text === undefined || file.path === 'fleet.yaml') return file;
+    const value = parseDocument(file.path, file.text).parsed?.value as Record<string, unknown> | undefined;
+    if (value?.['kind'] !== 'Stack' || value['name'] !== plan.target) return file;
+    const { hooks: _hooks, ports: _ports, ...rest } = value;
+    const hooks = plan.restoreJobs.length > 0 ? { hooks: buildRestoreHooks(plan) } : {};
+    return createSyntheticFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
+  });
+  const { ports: _ports, ...synthetic } = plan.made;
+  return { ...synthetic, stack: name, files, isolated: true };
+}
+
+/** The live stack keeps running meanwhile. The caller must call `removeFirstBoot` afterwards, also on failure. */
+export async function runFirstBoot(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  { signal, note }: BootOptions,
+): Promise<void> {
+  const { deps } = ctx;
+  const { store, settings, clock } = deps;
+  const name = toFirstBootName(plan.target);
+  const tree = getTreeDir(settings.stateDir, plan.target);
+  putGeneration(store, name, {
+    volumes: plan.generation.volumes,
+    folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
+  });
+  setSecretRedirect(store, name, plan.target);
+  const synthetic = buildBootCommit(plan);
+  await protectSealed(deps, synthetic);
+  const commit = putSyntheticCommit(store, synthetic);
+  note(`first boot as ${name}`);
+  const evaluated = await deployForRestore(ctx, await evaluateForRestore(ctx, name, commit), 'heal', signal);
+  if (plan.restoreJobs.length > 0) {
+    // The app's own post_restore hooks run later, on the restored stack.
+    const stack = { ...evaluated.stack, hooks: buildRestoreHooks(plan) as unknown as EvaluatedStack['stack']['hooks'] };
+    note(`running ${plan.restoreJobs.join(', ')}`);
+    const result = await runPhase(
+      ctx,
+      { ...evaluated, stack, runningRevision: 'this' },
+      { operation: 'restore', phase: 'post_restore', attempt: clock.nowMs() },
+      { signal, note },
+    );
+    if (result) clearHookRun(ctx, result);
+    if (result?.fault) throw result.fault;
+  }
+  note(`stopping ${name}`);
+  await stopCleanly(ctx, evaluated.resolved.desired, signal);
+}
+
+/** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
+export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, signal: AbortSignal): Promise<void> {
+  const { deps } = ctx;
+  const { engine: runtime, store, files, settings } = deps;
+  const { payloads } = requireArchiveTools(deps);
+  const name = toFirstBootName(plan.target);
+  // The generation is stored first, so without it there is nothing to remove.
+  if (store.value(`generation/${name}`) === undefined) return;
+  await runtime.down(name, signal);
+  const { volumes } = (await ctx.observer.observe('known')).observed;
+  for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
+  await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
+  store.deleteStack(name);
+  store.deleteValue(`restored/${computeSyntheticId(buildBootCommit(plan))}`);
+  setSecretRedirect(store, name, null);
+  putGeneration(store, name, null);
+}
+
+/** Stops the services in reverse dependency order, each with its own grace period. */
+async function stopCleanly(ctx: OperationContext, desired: Desired, signal: AbortSignal): Promise<void> {
+  const containers = await observeProjectContainers(ctx, desired.project);
+  for (const { name } of sortByStartOrder(desired.services).toReversed())
+    for (const container of containers)
+      if (container.service === name && container.state === 'running') await ctx.deps.engine.stop(container.id, signal);
+}

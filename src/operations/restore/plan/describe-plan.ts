@@ -1,0 +1,136 @@
+// Describes a restore plan for its approvers.
+import { listManifestBlobs, type Manifest } from '../../../core/archive/manifest.ts';
+import { diffFields } from '../../../core/diff/fields.ts';
+import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { formatSize } from '../../../core/size.ts';
+import type { DesiredService } from '../../../core/state/desired.ts';
+import type { OperationContext } from '../../context.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
+import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { stripGenerationPrefix } from '../data-generations.ts';
+import {
+  formatDiscard,
+  formatUtcMinute,
+  isInOverlay,
+  isStoredOutsideDocker,
+  listVolumesToCreate,
+  measureDiscards,
+} from './discards.ts';
+import type { RestorePlan } from './restore-plan.ts';
+
+export async function describeRestorePlan(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  manifest: Manifest,
+  live: FleetSnapshot | null,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { store, clock } = ctx.deps;
+  const { target } = plan;
+  const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
+    (sum, blob) => sum + blob.sizeBytes,
+    0,
+  );
+  const lines = [
+    `restore ${plan.stack}${target === plan.stack ? '' : ` as ${target}`} from ${plan.archive.slice(0, 12)}, created ${formatUtcMinute(manifest.madeAtMs)}, ${formatSize(bytes)}, all digests verified`,
+    plan.boot.kind === 'double'
+      ? `boots twice: ${plan.boot.why}${plan.restoreJobs.length > 0 ? ` (${plan.restoreJobs.join(', ')})` : ''}; the first boot is isolated and publishes no ports`
+      : `boots once: ${plan.boot.why}`,
+  ];
+  const current = store.applied(target);
+  if (current) {
+    const last = store.value(`last-backup/${target}`) as { readonly atMs?: number } | undefined;
+    lines.push(
+      plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
+      last?.atMs
+        ? `the live data was last backed up at ${formatUtcMinute(last.atMs)}`
+        : 'the live data has no backup yet',
+    );
+    const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
+    for (const discard of await measureDiscards(ctx.deps, target, plan.replaced, manifest.madeAtMs, signal))
+      lines.push(
+        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.deps, discard) ? '' : ` until ${keptUntil}`}`,
+      );
+    for (const volume of current.desired.volumes)
+      if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
+        lines.push(`volume ${volume.name} is not in the archive and is left unchanged`);
+  } else lines.push(`${target} is not deployed and will be created`);
+  for (const volume of plan.volumes)
+    if (volume.payload === null)
+      lines.push(
+        `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
+      );
+  for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
+    lines.push(`volume ${key} was stored outside Docker: its data is restored to a local volume`);
+  for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
+  for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
+  const declared = live?.fleet.stacks.get(target);
+  lines.push(
+    plan.followGit
+      ? declared
+        ? 'afterwards the stack follows git: the declared version is deployed on the restored data'
+        : `git does not declare ${target}: it stays at the restored version`
+      : declared
+        ? `afterwards the stack is held at the restored version until ${declared.place.file} changes or you resume it`
+        : `git does not declare ${target}: add it to the fleet to keep it up to date`,
+  );
+  return lines;
+}
+
+/** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
+export function describeImageChanges({ index }: EvaluatedStack, manifest: Manifest): readonly string[] {
+  return manifest.images.flatMap(({ service, reference, imageId }) => {
+    const image = findObservedImage(index, reference);
+    if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
+    if (imageId !== null && image.id !== imageId)
+      return [`image ${reference} of ${service} has changed since the backup`];
+    return [];
+  });
+}
+
+const MAX_DIFFERENCES = 20;
+
+/** Describes what the next deploy from git would change in the restored stack. */
+export async function describeGitDifferences(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  live: FleetSnapshot | null,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const declared = live?.fleet.stacks.get(evaluated.name);
+  if (!live || !declared) return [];
+  let services: readonly DesiredService[];
+  try {
+    services = (await ctx.resolver.resolve(declared, live, signal)).desired.services;
+  } catch (error) {
+    signal.throwIfAborted();
+    return [`cannot compare the archive with git: ${ctx.deps.redact((error as Error).message)}`];
+  }
+  const restored = evaluated.resolved.desired.services;
+  // Git does not know about generations, so compare the declared folder paths.
+  const tree = `${getTreeDir(ctx.deps.settings.stateDir, evaluated.name)}/`;
+  const formatValue = (value: string | null): string =>
+    value === null
+      ? 'nothing'
+      : value.startsWith(tree)
+        ? tree + stripGenerationPrefix(value.slice(tree.length))
+        : value;
+  const lines: string[] = [];
+  for (const service of services) {
+    const before = restored.find((candidate) => candidate.name === service.name);
+    if (!before) lines.push(`git differs: it adds service ${service.name}`);
+    // Skip Windlass labels: a secret that differs now will match the archive after the restore.
+    else
+      for (const { path, ...values } of diffFields(before, service)) {
+        const [old, after] = [formatValue(values.before), formatValue(values.after)];
+        if (old !== after && !/\.dev\.windlass\./.test(path))
+          lines.push(`git differs: ${service.name} ${path}: ${old} → ${after}`);
+      }
+  }
+  for (const { name } of restored)
+    if (!services.some((candidate) => candidate.name === name)) lines.push(`git differs: it removes service ${name}`);
+  return lines.length <= MAX_DIFFERENCES
+    ? lines
+    : [...lines.slice(0, MAX_DIFFERENCES), `git differs in ${lines.length - MAX_DIFFERENCES} more places`];
+}

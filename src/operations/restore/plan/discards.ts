@@ -1,0 +1,104 @@
+// Lists and measures the live data that a restore replaces or a purge removes.
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { Generation } from '../../../core/render/variant.ts';
+import { formatSize } from '../../../core/size.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { getGeneration, NO_GENERATION, stripGenerationPrefix } from '../data-generations.ts';
+
+/** `name` is a Docker volume name or the absolute path of a folder. */
+export interface ReplacedData {
+  readonly kind: 'volume' | 'folder';
+  readonly name: string;
+}
+
+export interface Discard extends ReplacedData {
+  readonly stack: string;
+  /** An upper bound, because Docker counts sparse files at their full length. Null if the size is unknown. */
+  readonly sizeBytesAtMost: number | null;
+  /** Data written after this time is not in the archive. Null means that all data is removed without a replacement. */
+  readonly sinceMs: number | null;
+}
+
+type ManifestVolume = Manifest['volumes'][number];
+
+export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
+  volume.driverOpts['type'] === 'tmpfs';
+
+export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
+  volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
+
+/** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
+export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
+  manifest.volumes.filter(
+    (volume) =>
+      !volume.external &&
+      (volume.payload !== null ||
+        (manifest.boot.kind === 'double' && volume.payload === null && !isStoredOutsideDocker(volume))),
+  );
+
+export function listReplacedData(
+  deps: Dependencies,
+  applied: Applied | null,
+  restored: { readonly volumes: readonly string[]; readonly folders: readonly string[] },
+): readonly ReplacedData[] {
+  if (!applied) return [];
+  const tree = `${deps.settings.stateDir}/stacks/${applied.stack}/tree`;
+  const current: Generation = getGeneration(deps.store, applied.stack) ?? NO_GENERATION;
+  const { overlay } = applied.desired;
+  const locate = (path: string): string =>
+    overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${current.folders[path] ?? path}`;
+  return [
+    ...applied.desired.volumes
+      .filter((volume) => !volume.external && restored.volumes.includes(volume.key))
+      .map(({ name }) => ({ kind: 'volume' as const, name })),
+    ...restored.folders.map((path) => ({ kind: 'folder' as const, name: locate(path) })),
+  ];
+}
+
+/** Such a folder belongs to the operator, so it is never garbage-collected. */
+export const isInOverlay = ({ settings }: Dependencies, { kind, name }: ReplacedData): boolean =>
+  kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
+
+/** Uses only the manifest and the stored state, so it needs no restore plan. */
+export const listDataReplacedByArchive = (
+  deps: Dependencies,
+  applied: Applied | null,
+  manifest: Manifest,
+): readonly ReplacedData[] =>
+  listReplacedData(deps, applied, {
+    volumes: listVolumesToCreate(manifest).map(({ key }) => key),
+    folders: manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name)),
+  });
+
+export async function measureDiscards(
+  { payloads }: Dependencies,
+  stack: string,
+  replaced: readonly ReplacedData[],
+  sinceMs: number | null,
+  signal: AbortSignal,
+): Promise<readonly Discard[]> {
+  const discards: Discard[] = [];
+  for (const { kind, name } of replaced) {
+    // A volume that cannot be measured is still listed, without a size.
+    const size = kind === 'volume' ? await payloads?.volumeSizeBytes(name, signal).catch(() => null) : null;
+    discards.push({ kind, name, stack, sizeBytesAtMost: size ?? null, sinceMs });
+  }
+  return discards;
+}
+
+export const formatUtcMinute = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
+
+const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
+  `${kind} ${name}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
+
+export const formatDiscard = (discard: Discard): string =>
+  discard.sinceMs === null
+    ? `${formatName(discard)} is removed with all its data`
+    : `${formatName(discard)} is replaced; data written since ${formatUtcMinute(discard.sinceMs)} is discarded`;
+
+/** Describes the discarded data after the operation has finished. */
+export const formatDiscarded = (discard: Discard): string =>
+  discard.sinceMs === null
+    ? `${formatName(discard)}, all data`
+    : `${formatName(discard)}, data written since ${formatUtcMinute(discard.sinceMs)}`;

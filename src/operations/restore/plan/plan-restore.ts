@@ -1,0 +1,324 @@
+// Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
+
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { Generation } from '../../../core/render/variant.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { DesiredVolume } from '../../../core/state/desired.ts';
+import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import type { Payloads } from '../../../ports/payloads.ts';
+import { ArchiveSource } from '../../archive/archive-source.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { markAffectedArchives } from '../../archive/verification-records.ts';
+import { listDataMounts } from '../../backup/data-locations.ts';
+import { describeOverlayRestore } from '../../backup/host-mounts.ts';
+import { listQuiescedStacks } from '../../backup/quiesce.ts';
+import { OperationContext } from '../../context.ts';
+import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
+import { usesVaultSecrets } from '../../resolve/cache.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import {
+  findNewestGeneration,
+  generationFolder,
+  generationVolume,
+  getGeneration,
+  mergeGenerations,
+  rediscoverGeneration,
+  stripGenerationPrefix,
+} from '../data-generations.ts';
+import { evaluateForRestore } from '../deploy-restored.ts';
+import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+import { describeGitDifferences, describeImageChanges, describeRestorePlan } from './describe-plan.ts';
+import { isStoredOutsideDocker, isTmpfsVolume, listReplacedData, listVolumesToCreate } from './discards.ts';
+import { checkRestoreSpace } from './free-space.ts';
+import { type RestoreOverrides, rejectAmbiguousPorts } from './overrides.ts';
+import type { RestorePlan, RestorePlanResult, RestoreRequest, StagedFolder, StagedVolume } from './restore-plan.ts';
+import { findReplacedVolumeConflict, findSharedDataConflict } from './shared-data.ts';
+import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
+
+/** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
+export const computeRestoreDigest = ({ lines: _lines, ...content }: RestorePlan): string =>
+  sha256(canonicalJson(content));
+
+/**
+ * Changes no stack, but records an archive that it finds damaged. Throws ARCHIVE_* for a damaged or untrusted archive,
+ * or the Fault of another failed check.
+ */
+export async function planRestore(
+  ctx: OperationContext,
+  request: RestoreRequest,
+  signal: AbortSignal,
+  /** Maps the providers that are restored first to their synthetic commits, which the context's source must serve. */
+  plannedProviders: ReadonlyMap<string, string> = new Map(),
+  /** The stacks that stay stopped while the target exists. Their ports count as free. */
+  stopped: readonly Applied[] = [],
+): Promise<RestorePlanResult> {
+  const { deps } = ctx;
+  const { archives, payloads } = requireArchiveTools(deps);
+  const { store } = deps;
+  const target = request.target ?? request.stack;
+  const { id, manifest, derived } = await readArchive(archives, request.archive);
+  if (manifest.stack !== request.stack)
+    throw new Fault('USAGE', `archive ${id.slice(0, 12)} belongs to stack ${manifest.stack}, not ${request.stack}`);
+  if (manifest.runtime !== 'compose')
+    throw new Fault('USAGE', `this version cannot restore an archive of a ${manifest.runtime} stack`);
+  const safety = store.applied(target) !== null && request.safety !== 'none';
+  // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
+  // vault only if it is needed: the stack being restored may be the vault server itself.
+  if (manifest.vault.keys.length > 0 || (safety && usesVaultSecrets(deps, target))) await deps.vault?.check();
+  const spaceWarnings = await checkRestoreSpace(ctx, [{ manifest, target, safety }], signal);
+  const verified = await archives.store.verify(id, signal);
+  if (verified.wrong.length > 0) {
+    const primary = archives.own ?? archives.store;
+    // Report the damage even if the other affected archives cannot be marked.
+    const markingError = await markAffectedArchives(store, primary, id, verified.wrong, deps.clock.nowMs()).then(
+      () => '',
+      (error: unknown) =>
+        `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,
+    );
+    throw new Fault(
+      'ARCHIVE_DAMAGED',
+      `${verified.wrong.length === 1 ? '1 blob' : `${verified.wrong.length} blobs`} of the archive ${id.slice(0, 12)} ${verified.wrong.length === 1 ? 'is' : 'are'} missing or damaged${markingError}`,
+      {
+        data: { archive: id, digests: verified.wrong.map((blob) => blob.digest) },
+      },
+    );
+  }
+  // Decrypt the secrets now to detect a wrong key early. They are not stored in the plan.
+  const isMinted = request.secrets === 'mint';
+  const values = isMinted ? [] : await openVaultValues(deps, manifest, signal);
+
+  const live = await readCurrentFleet(ctx);
+  const {
+    synthetic,
+    integrate,
+    lines: commitNotes,
+  } = await buildSyntheticStack({
+    ctx,
+    archive: id,
+    manifest,
+    derived,
+    target,
+    overrides: request,
+    live,
+    plannedProviders,
+    archives: archives.store,
+    signal,
+  });
+  const lines = [...commitNotes, ...spaceWarnings];
+  const waiting = Object.values(integrate).find(
+    (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
+  );
+  if (waiting !== undefined) return { kind: 'wait', why: `provider ${waiting} is not deployed yet` };
+
+  const applied = store.applied(target);
+  rediscoverGeneration(store, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
+  const staged = await allocateGeneration(
+    deps,
+    payloads,
+    manifest,
+    target,
+    findNewestGeneration(deps.store, target),
+    signal,
+  );
+  const generation: Generation = {
+    volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),
+    folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
+  };
+  const planSource = new ArchiveSource(deps, archives.store);
+  const commit = planSource.addPlannedCommit(synthetic, mergeGenerations(getGeneration(store, target), generation));
+  const { vault } = deps;
+  const content = { values, stack: manifest.stack, target, group: manifest.group };
+  const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
+  const planDeps = { ...deps, source: planSource, vault: vault && previewVault(vault, writes, deps.clock) };
+  for (const { item, state } of describeSecretCopies(writes)) lines.push(`${item} ${state}`);
+  const evaluated = await evaluateForRestore(new OperationContext(planDeps), target, commit, stopped);
+  const quiesced = listQuiescedStacks(ctx).flatMap((name) => store.applied(name) ?? []);
+  const conflict = findQuiescedPortConflict(
+    evaluated,
+    quiesced.map((state) => ({ name: state.stack, resolved: state })),
+  );
+  if (conflict) throw conflict;
+  const layout = manifest.layout;
+  if (layout.kind === 'compose' && evaluated.stack.layout.kind === 'compose') {
+    const loadedFiles = evaluated.stack.layout.files;
+    if (JSON.stringify(loadedFiles) !== JSON.stringify(layout.files))
+      throw new Fault(
+        'ARCHIVE_INVALID',
+        `the restored stack would load the Compose files ${loadedFiles.join(', ')}, but the archive lists ${layout.files.join(', ')}`,
+      );
+  }
+  // The original stack runs alongside a renamed copy, and the live target runs alongside its first boot.
+  const others = [
+    ...(target === manifest.stack ? [] : [manifest.stack]),
+    ...(manifest.boot.kind === 'double' ? [target] : []),
+  ];
+  const devices = manifest.volumes
+    .filter(
+      (volume) =>
+        !request.enclosed &&
+        !volume.external &&
+        volume.payload === null &&
+        isStoredOutsideDocker(volume) &&
+        !isTmpfsVolume(volume),
+    )
+    .map(({ name }) => name);
+  for (const other of others) {
+    const why = stopped.some(({ stack }) => stack === other)
+      ? null
+      : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices);
+    if (why !== null) return { kind: 'wait', why };
+  }
+  // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
+  if (
+    !applied &&
+    !evaluated.attempt &&
+    request.safety !== 'none' &&
+    listProjectContainers(evaluated.index, target).length > 0
+  )
+    return {
+      kind: 'wait',
+      why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
+    };
+  const sharedVolume = findReplacedVolumeConflict(evaluated);
+  if (sharedVolume !== null) return { kind: 'wait', why: sharedVolume };
+  const { desired, unminted } = evaluated.resolved;
+  if (unminted.length > 0) await vault?.check();
+  rejectAmbiguousPorts(request.ports, (service, port) => {
+    const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
+    return ports.length === 1 && ports[0]?.published === port;
+  });
+  const volumes: StagedVolume[] = [];
+  for (const volume of staged.volumes) {
+    const declared = desired.volumes.find(({ key }) => key === volume.key);
+    if (declared && !declared.external) volumes.push({ ...volume, hash: declared.hash });
+    else if (volume.payload !== null && !mayChangeMounts(request))
+      throw unmountedPayloadFault('volume', volume.payload);
+    else lines.push(`skipping archived volume ${volume.key}: the stack does not mount it`);
+  }
+  if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
+  const model = await evaluated.resolved.modelText(signal);
+  const mounted = new Set(
+    listDataMounts(deps.settings.stateDir, evaluated.stack, model).folders.map(({ path }) => path),
+  );
+  const folders: StagedFolder[] = [];
+  for (const folder of staged.folders) {
+    if (mounted.has(folder.to)) folders.push(folder);
+    else if (!mayChangeMounts(request)) throw unmountedPayloadFault('bind', folder.payload);
+    else lines.push(`skipping archived folder ${folder.path}: the stack does not mount it`);
+  }
+  const plan: RestorePlan = {
+    archive: id,
+    stack: manifest.stack,
+    target,
+    commit,
+    made: synthetic,
+    live: applied?.desired.digest ?? null,
+    safety,
+    followGit: request.then === 'follow-git',
+    boot: { ...manifest.boot },
+    restoreJobs: [...manifest.restoreJobs],
+    volumes,
+    folders,
+    generation: {
+      volumes: Object.fromEntries(volumes.map(({ key, name }) => [key, name])),
+      folders: Object.fromEntries(folders.map(({ path, to }) => [path, to])),
+    },
+    replaced: listReplacedData(deps, applied, {
+      volumes: Object.keys(generation.volumes),
+      folders: folders.map(({ path }) => path),
+    }),
+    vaultKeys: isMinted
+      ? []
+      : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
+    lines: [],
+  };
+  const description = [
+    ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
+    ...(await describeGitDifferences(ctx, evaluated, live, signal)),
+    ...describeOverlayRestore(
+      deps,
+      target,
+      folders.map(({ path }) => path),
+    ),
+    ...describeImageChanges(evaluated, manifest),
+    ...lines,
+  ];
+  return { kind: 'plan', plan: { ...plan, lines: description }, desired };
+}
+
+/** These overrides may change the mounts, so the plan reports an unmounted payload instead of rejecting it. */
+const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: RestoreOverrides): boolean =>
+  Object.keys(vars).length + Object.keys(integrate).length + skipIntegration.length > 0;
+
+/** Skipping such a payload silently would let the operator believe that it was restored. */
+const unmountedPayloadFault = (kind: 'volume' | 'bind', name: string): Fault =>
+  new Fault('ARCHIVE_INVALID', `cannot restore ${kind} payload ${JSON.stringify(name)}: no service mounts it`, {
+    data: { payload: name },
+  });
+
+/**
+ * A first boot rebuilds volumes that have no payload. If the manifest does not list them, it could mount the live ones.
+ */
+function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVolume[]): void {
+  if (manifest.boot.kind !== 'double') return;
+  const unlisted = declared.find(
+    ({ key, external }) => !external && manifest.volumes.every((volume) => volume.key !== key),
+  );
+  if (unlisted !== undefined)
+    throw new Fault(
+      'ARCHIVE_INVALID',
+      `cannot tell whether the first boot must rebuild volume ${unlisted.key}: the archive has neither its data nor a \`volumes\` field`,
+      { data: { volume: unlisted.key } },
+    );
+}
+
+/** Picks unused volume and folder names, in a generation newer than the live one. */
+async function allocateGeneration(
+  { files, settings }: OperationContext['deps'],
+  payloads: Payloads,
+  manifest: Manifest,
+  target: string,
+  newestNumber: number,
+  signal: AbortSignal,
+) {
+  const volumes = listVolumesToCreate(manifest);
+  for (const volume of volumes)
+    if (isStoredOutsideDocker(volume) && target === manifest.stack)
+      throw new Fault(
+        'PAYLOAD_NO_WAY',
+        `cannot restore volume ${volume.key} in place: it is stored outside Docker (driver ${volume.driver}${volume.driverOpts['device'] ? `, device ${volume.driverOpts['device']}` : ''}), so a new volume would point to the live data; use --target to restore it to a local volume under another name`,
+        { data: { volume: volume.name, cure: 'restore it under another name, and copy the data from there' } },
+      );
+  const tree = getTreeDir(settings.stateDir, target);
+  const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name));
+  let number = newestNumber + 1;
+  for (; ; number++) {
+    // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
+    const existing = await Promise.all(binds.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
+    if (existing.includes(true)) continue;
+    const found = await Promise.all(
+      volumes.map((volume) => payloads.inspectVolume(generationVolume(target, volume.key, number), signal)),
+    );
+    if (found.every((volume) => volume === null)) break;
+  }
+  return {
+    volumes: volumes.map((volume) => ({
+      key: volume.key,
+      name: generationVolume(target, volume.key, number),
+      payload: volume.payload,
+      driverOpts: isStoredOutsideDocker(volume) ? {} : { ...volume.driverOpts },
+      labels: Object.fromEntries(
+        Object.entries(volume.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
+      ),
+    })),
+    folders: manifest.payloads
+      .filter((payload) => payload.kind === 'bind')
+      .map((payload) => {
+        const path = stripGenerationPrefix(payload.name);
+        return { path, to: generationFolder(number, path), payload: payload.name };
+      }),
+  };
+}

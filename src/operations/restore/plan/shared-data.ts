@@ -1,0 +1,58 @@
+// Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
+import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
+import type { ContainerState } from '../../../core/state/observed.ts';
+import type { OperationContext } from '../../context.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { getStacksDir } from '../../resolve/paths.ts';
+import type { Resolved } from '../../resolve/resolver.ts';
+import { observeProjectContainers } from '../../runtime/project-containers.ts';
+
+/** System paths that are often mounted without `:ro` but hold no service data. */
+const SYSTEM_PATHS = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
+
+const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
+
+/**
+ * External volumes and host folders are not archived, so a second instance mounts the originals. Returns a reason to
+ * wait if `second` would write to one that the running stack `live` mounts. `devices` lists the volumes of `live` whose
+ * device `second` mounts under another name.
+ */
+export async function findSharedDataConflict(
+  ctx: OperationContext,
+  live: string,
+  second: Resolved,
+  signal: AbortSignal,
+  devices: readonly string[] = [],
+): Promise<string | null> {
+  const home = `${getStacksDir(ctx.deps.settings.stateDir)}/`;
+  const writable = listDeclaredMounts(await second.modelText(signal)).flatMap(({ type, source, isReadOnly }) => {
+    if (isReadOnly) return [];
+    if (type === 'bind') return source.startsWith(home) || SYSTEM_PATHS.test(source) ? [] : [source];
+    return second.desired.volumes.filter(({ key, external }) => external && key === source).map(({ name }) => name);
+  });
+  writable.push(...devices);
+  if (writable.length === 0) return null;
+  for (const { name, state, mounts } of await observeProjectContainers(ctx, live)) {
+    const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
+    if (shared !== undefined && isActive(state))
+      return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
+  }
+  return null;
+}
+
+/** Returns a reason to wait if a running container of another project mounts a volume that the restore replaces. */
+export function findReplacedVolumeConflict({ name: stack, applied, resolved, index }: EvaluatedStack): string | null {
+  for (const { key, name, external } of applied?.desired.volumes ?? []) {
+    const next = resolved.desired.volumes.find((volume) => volume.key === key)?.name ?? name;
+    if (external || next === name) continue;
+    const dependent = index.observed.containers.find(
+      (container) =>
+        container.project !== stack &&
+        isActive(container.state) &&
+        container.mounts.some((mount) => mount.name === name),
+    );
+    if (dependent)
+      return `container ${dependent.name} also mounts volume ${name} and would keep using the old data: stop it first, and mount ${next} after the restore`;
+  }
+  return null;
+}

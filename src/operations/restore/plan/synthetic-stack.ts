@@ -1,0 +1,374 @@
+// Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
+
+import type { DerivedField, FileRecord, Manifest, ManifestVar } from '../../../core/archive/manifest.ts';
+import { checkArchivePath } from '../../../core/archive/safe-path.ts';
+import { SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
+import { Fault } from '../../../core/fault.ts';
+import { isHostPort } from '../../../core/render/variant.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { parseDocument, stringifyDocument } from '../../../core/spec/yaml.ts';
+import type { ArchiveStore } from '../../../ports/archive-store.ts';
+import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
+import { readArchiveBlob } from '../../archive/read-archive.ts';
+import { openContent } from '../../archive/sealed-content.ts';
+import {
+  computeBlobOid,
+  createSyntheticFile,
+  type SyntheticCommit,
+  type SyntheticFile,
+} from '../../archive/synthetic-commit.ts';
+import type { OperationContext } from '../../context.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
+import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { mergePortOverrides, type RestoreOverrides } from './overrides.ts';
+
+export interface SyntheticStackInput {
+  readonly ctx: OperationContext;
+  readonly archive: string;
+  readonly manifest: Manifest;
+  readonly derived: readonly DerivedField[];
+  readonly target: string;
+  readonly overrides: RestoreOverrides;
+  /** The current fleet, or null if no commit is available. */
+  readonly live: FleetSnapshot | null;
+  /** Maps the providers that are restored before this stack to their synthetic commits. */
+  readonly plannedProviders: ReadonlyMap<string, string>;
+  /** The file blobs are read from this store to compute their git IDs. */
+  readonly archives: ArchiveStore;
+  readonly signal: AbortSignal;
+}
+
+export interface SyntheticStack {
+  readonly synthetic: SyntheticCommit;
+  /** Maps each plug to its provider, with the request's overrides applied. */
+  readonly integrate: Readonly<Record<string, string>>;
+  readonly lines: readonly string[];
+}
+
+type Doc = Record<string, unknown>;
+
+const FLEET_FILES = ['fleet.yaml', 'fleet.yml'];
+const DEFAULT_COMPOSE = /^(?:docker-)?compose\.ya?ml$/;
+const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const join = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
+
+export async function buildSyntheticStack(input: SyntheticStackInput): Promise<SyntheticStack> {
+  const { manifest, target, overrides, live } = input;
+  const lines: string[] = [];
+  const declared = live?.fleet.stacks.get(manifest.stack) ?? null;
+  const isMissing = (field: DerivedField): boolean => input.derived.includes(field);
+  for (const field of input.derived)
+    if (DERIVED_FROM_FLEET.has(field) && declared)
+      lines.push(`the archive has no \`${field}\` field: using the current declaration of stack ${manifest.stack}`);
+    else
+      lines.push(`the archive has no \`${field}\` field: assuming ${DEFAULT_DESCRIPTIONS[field] ?? 'an empty value'}`);
+
+  const isApp =
+    isMissing('app') && isMissing('layout') && declared ? declared.layout.kind === 'app' : manifest.app !== null;
+  const integrate = resolveIntegrations(manifest, isMissing('integrate') ? declared : null, overrides);
+  const stackFiles = await collectStackFiles(input, declared, isApp);
+  for (const { path, sealed } of stackFiles)
+    if (sealed)
+      lines.push(
+        `host file ${path} comes from the archive until the stack follows git again; the host's copy is not changed`,
+      );
+  const folder = isApp ? '' : findProjectFolder(manifest, declared, stackFiles);
+  const document = buildStackDocument(input, { declared, isApp, integrate, isMissing });
+  const docPath = isApp ? `stacks/${target}.yaml` : join(folder, 'stack.yaml');
+
+  const byPath = new Map<string, SyntheticFile>();
+  const folders = new Set<string>(isApp ? [] : [folder]);
+  for (const provider of await collectProviderFiles(input, integrate, folders)) byPath.set(provider.path, provider);
+  for (const file of stackFiles) byPath.set(file.path, file);
+  for (const name of ['stack.yaml', 'stack.yml']) if (!isApp) byPath.delete(join(folder, name));
+  byPath.set(docPath, createSyntheticFile(docPath, stringifyDocument(document)));
+  byPath.delete('fleet.yml');
+  byPath.set(
+    'fleet.yaml',
+    createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
+  );
+  const { enclosed } = overrides;
+  const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
+  const synthetic: SyntheticCommit = {
+    archive: input.archive,
+    stack: target,
+    subject: `archive ${input.archive.slice(0, 12)} of ${manifest.stack}`,
+    madeAtMs: manifest.madeAtMs,
+    files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
+    ...(Object.keys(ports).length > 0 ? { ports } : {}),
+    ...(enclosed ? { enclosed: [...enclosed] } : {}),
+    ...collectMintExpressions(manifest, overrides),
+  };
+  return { synthetic, integrate, lines };
+}
+
+const DERIVED_FROM_FLEET = new Set<DerivedField>([
+  'spec',
+  'layout',
+  'app',
+  'vars',
+  'ports',
+  'replicas',
+  'integrate',
+  'files',
+  'group',
+]);
+const DEFAULT_DESCRIPTIONS: Partial<Record<DerivedField, string>> = {
+  purpose: 'a backup',
+  project: 'the stack name',
+  node: '`local`',
+  runtime: '`compose`',
+  volumes: 'one `local` volume per volume payload',
+  boot: 'two boots, which is the safe default',
+};
+
+function resolveIntegrations(
+  manifest: Manifest,
+  declared: LoadedStack | null,
+  { integrate = {}, skipIntegration = [] }: RestoreOverrides,
+): Record<string, string> {
+  const original = declared
+    ? declared.integrate
+    : Object.fromEntries(Object.entries(manifest.integrate).map(([plug, edge]) => [plug, edge.provider]));
+  const edges: Record<string, string> = { ...original, ...integrate };
+  for (const plug of skipIntegration) delete edges[plug];
+  return edges;
+}
+
+async function collectStackFiles(
+  { manifest, derived, live, archives, signal, ctx }: SyntheticStackInput,
+  declared: LoadedStack | null,
+  isApp: boolean,
+): Promise<readonly SyntheticFile[]> {
+  const fromFleet = (isApp ? derived.includes('app') : derived.includes('files')) && declared && live;
+  if (fromFleet) {
+    const directory = declared.layout.kind === 'app' ? declared.layout.app.directory : null;
+    const entries =
+      directory === null
+        ? declared.files
+        : live.listing.entries.filter((entry) => entry.path.startsWith(`${directory}/`));
+    const files: SyntheticFile[] = entries.flatMap(({ path, mode, oid }) =>
+      mode === '160000' ? [] : [{ path, mode, oid }],
+    );
+    if (files.length > 0 || declared.layout.kind !== 'app') return files;
+    const { name } = declared.layout.app;
+    return Object.entries(ctx.deps.settings.bundled).flatMap(([path, text]) =>
+      path.startsWith(`${name}/`) ? [createSyntheticFile(`apps/${path}`, text)] : [],
+    );
+  }
+  const name = manifest.app?.name ?? '';
+  const records: FileRecord[] = isApp
+    ? (manifest.app?.source ?? []).map((file) => ({
+        ...file,
+        path: file.path.startsWith(`apps/${name}/`) ? file.path : `apps/${name}/${file.path}`,
+      }))
+    : [...manifest.files];
+  if (isApp) records.push(...manifest.files.filter(({ path }) => path.startsWith(SEALED_PREFIX)));
+  const files: SyntheticFile[] = [];
+  for (const { path, mode, blob } of records) {
+    if (blob.sizeBytes > MAX_PROJECT_FILE_BYTES)
+      throw new Fault('ARCHIVE_INVALID', `the archived project file ${path} is too large: ${blob.sizeBytes} bytes`);
+    const bytes = await readArchiveBlob(archives, blob.digest, blob.sizeBytes, signal);
+    const file = { path, mode: mode as SyntheticFile['mode'], oid: computeBlobOid(bytes), blob: { ...blob } };
+    if (path.startsWith(SEALED_PREFIX)) {
+      const restoredPath = path.slice(SEALED_PREFIX.length);
+      const opened = await openContent(ctx.deps, restoredPath, bytes);
+      files.push({ ...file, path: restoredPath, oid: computeBlobOid(opened.bytes), sealed: { salt: opened.salt } });
+    } else files.push(file);
+  }
+  return files;
+}
+
+/** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
+function findProjectFolder(manifest: Manifest, declared: LoadedStack | null, files: readonly SyntheticFile[]): string {
+  const layout = manifest.layout.kind === 'compose' ? manifest.layout : declared?.layout;
+  if (layout?.kind !== 'compose')
+    throw new Fault('ARCHIVE_INVALID', 'the archive contains neither an app nor a Compose project');
+  const pinned = manifest.spec[FOLDER_KEY];
+  if (typeof pinned === 'string' && (pinned === '' || checkArchivePath(pinned) === null)) return pinned;
+  if (pinned !== undefined) throw new Fault('ARCHIVE_HOSTILE', 'the manifest names an unsafe project folder');
+  const has = (path: string): boolean => files.some((file) => file.path === path);
+  for (let folder = layout.directory; ; folder = dirname(folder)) {
+    const hasDefault = files.some(
+      (file) =>
+        dirname(file.path) === folder && DEFAULT_COMPOSE.test(file.path.slice(folder === '' ? 0 : folder.length + 1)),
+    );
+    if (hasDefault || has(join(folder, '.env'))) return folder;
+    if (folder === '') return layout.directory;
+  }
+}
+
+function buildStackDocument(
+  { manifest, target, overrides, live }: SyntheticStackInput,
+  facts: {
+    readonly declared: LoadedStack | null;
+    readonly isApp: boolean;
+    readonly integrate: Readonly<Record<string, string>>;
+    readonly isMissing: (field: DerivedField) => boolean;
+  },
+): Doc {
+  const { declared, isApp, isMissing } = facts;
+  const readField = <K extends 'ports' | 'replicas'>(key: K): Doc =>
+    (isMissing(key) && declared ? declared[key] : manifest[key]) as Doc;
+  // Drop the settings that control how git changes are rolled out. They do not apply to a restore.
+  const { suspend: _suspend, windows: _windows, adopt: _adopt, onFailure: _onFailure, ...spec } = manifest.spec as Doc;
+  // The synthetic commit does not hold the stacks that `dependsOn` names.
+  delete spec['dependsOn'];
+  delete spec[FOLDER_KEY];
+  const vars: Doc =
+    isMissing('vars') && declared
+      ? { ...declared.vars }
+      : Object.fromEntries(
+          Object.entries(manifest.vars).flatMap(([name, variable]) => {
+            if (variable.kind !== 'secret' || overrides.secrets !== 'mint')
+              return [[name, toRestoredVar(variable, manifest, target)]];
+            const mint = findMintExpression(manifest, name);
+            // If the Stack document has no expression for this secret, the app's default still applies.
+            return mint !== null ? [[name, mint]] : isApp ? [] : [[name, '@secret!']];
+          }),
+        );
+  const hooks =
+    spec['hooks'] ?? (isMissing('spec') && declared?.layout.kind === 'compose' ? declared.hooks : undefined);
+  const group = manifest.group ?? (isMissing('group') ? declared?.group : null);
+  return {
+    ...spec,
+    apiVersion: 'windlass/v1',
+    kind: 'Stack',
+    name: target,
+    ...(isApp ? { app: manifest.app?.name ?? (declared?.layout.kind === 'app' ? declared.layout.app.name : '') } : {}),
+    ...(group ? { group } : {}),
+    node: manifest.node || 'local',
+    runtime: manifest.runtime,
+    vars: { ...vars, ...overrides.vars },
+    integrate: facts.integrate,
+    ports: Object.fromEntries(
+      Object.entries(readField('ports')).filter(
+        // Keep the declared mapping for a bare host port, which takes its container port from it.
+        ([service]) => !Object.hasOwn(overrides.ports ?? {}, service) || isHostPort(overrides.ports?.[service] ?? []),
+      ),
+    ),
+    replicas: readField('replicas'),
+    ...(hooks === undefined ? {} : { hooks }),
+    // Without this, a target that git does not declare would be pruned.
+    ...(live?.fleet.stacks.has(target) || live?.fleet.broken.has(target) ? {} : { prune: false }),
+  };
+}
+
+/** Returns the `@secret` expression from the Stack document, or null if only the app declares it. */
+function findMintExpression(manifest: Manifest, name: string): string | null {
+  const value = (manifest.spec as { vars?: Record<string, unknown> }).vars?.[name];
+  return typeof value === 'string' && value.startsWith('@secret') ? value : null;
+}
+
+/** Preserves the `@secret` expressions, so that a backup of the restored stack contains them too. */
+function collectMintExpressions(
+  manifest: Manifest,
+  { vars = {}, secrets }: RestoreOverrides,
+): Pick<SyntheticCommit, 'minted'> {
+  if (secrets === 'mint') return {};
+  const expressions = Object.entries(manifest.vars).flatMap(([name, { kind }]) => {
+    const mint = kind === 'secret' && !Object.hasOwn(vars, name) ? findMintExpression(manifest, name) : null;
+    return mint === null ? [] : [[name, mint] as const];
+  });
+  return expressions.length === 0 ? {} : { minted: Object.fromEntries(expressions) };
+}
+
+/** Returns the variable's value for the target's Stack document. Secrets refer to the target's vault scope. */
+export function toRestoredVar(variable: ManifestVar, manifest: Manifest, target: string): unknown {
+  if (variable.kind === 'plain') return variable.value;
+  if (variable.kind === 'secret')
+    return `ref+vault://${toTargetScope(variable.scope, manifest.stack, target)}/${variable.key}`;
+  return variable.ref.replace(`ref+vault://stack/${manifest.stack}/`, `ref+vault://stack/${target}/`);
+}
+
+/** Maps the archived stack's vault scope to the target's. Group and fleet scopes are unchanged. */
+export const toTargetScope = (scope: string, stack: string, target: string): string =>
+  scope === `stack/${stack}` ? `stack/${target}` : scope;
+
+async function buildFleetDocument({ live, ctx }: SyntheticStackInput, folders: ReadonlySet<string>): Promise<Doc> {
+  const defaults = (await readDocument(ctx, live, FLEET_FILES))['defaults'];
+  return {
+    apiVersion: 'windlass/v1',
+    kind: 'Fleet',
+    discover: [...folders].sort().map((folder) => (folder === '' ? '.' : `${folder}/`)),
+    ...(defaults ? { defaults } : {}),
+  };
+}
+
+/**
+ * Collects the files of all direct and indirect providers, from git or else from their deployed revision. Throws
+ * NOT_FOUND.
+ */
+async function collectProviderFiles(
+  { ctx, live, plannedProviders, target, manifest }: SyntheticStackInput,
+  integrate: Readonly<Record<string, string>>,
+  folders: Set<string>,
+): Promise<readonly SyntheticFile[]> {
+  const files: SyntheticFile[] = [];
+  const seen = new Set<string>([target]);
+  const pending = Object.entries(integrate);
+  for (let edge = pending.pop(); edge !== undefined; edge = pending.pop()) {
+    const [plug, name] = edge;
+    if (seen.has(name)) continue;
+    seen.add(name);
+    const snapshot = await findProviderSnapshot(ctx, live, plannedProviders, name);
+    const stack = snapshot?.fleet.stacks.get(name);
+    if (!snapshot || !stack) {
+      const app = manifest.integrate[plug]?.app;
+      throw new Fault(
+        'NOT_FOUND',
+        `plug \`${plug}\` needs stack ${name}${app ? ` (an instance of ${app})` : ''}, which is neither declared nor deployed; choose another provider with \`integrate\`, or skip the plug with \`skipIntegration\``,
+        { data: { plug, provider: name } },
+      );
+    }
+    const { layout } = stack;
+    const belongsToProvider = (path: string): boolean =>
+      path === stack.place.file ||
+      stack.files.some((file) => file.path === path) ||
+      (layout.kind === 'app' && path.startsWith(`${layout.app.directory}/`));
+    for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
+      if (mode !== '160000' && belongsToProvider(path))
+        files.push({ path, mode, oid, ...(isSealed ? { sealed: {} } : {}) });
+    files.push(...(await detachProvider(ctx, snapshot, stack)));
+    if (layout.kind === 'compose') folders.add(layout.directory);
+    if (stack.place.file.endsWith('/stack.yaml')) folders.add(dirname(stack.place.file));
+    pending.push(...Object.entries(stack.integrate));
+  }
+  return files;
+}
+
+/** Rewrites a provider's document if it relies on fleet-wide `vars` or `dependsOn`. The synthetic commit has neither. */
+async function detachProvider(
+  ctx: OperationContext,
+  snapshot: FleetSnapshot,
+  stack: LoadedStack,
+): Promise<readonly SyntheticFile[]> {
+  if (stack.dependsOn.length === 0 && !(await readDocument(ctx, snapshot, FLEET_FILES))['vars']) return [];
+  const { dependsOn: _dependsOn, ...document } = await readDocument(ctx, snapshot, [stack.place.file]);
+  if (document['kind'] !== 'Stack') return [];
+  return [createSyntheticFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
+}
+
+async function readDocument(
+  { deps }: OperationContext,
+  snapshot: FleetSnapshot | null,
+  paths: readonly string[],
+): Promise<Doc> {
+  const entry = snapshot?.listing.entries.find(({ path }) => paths.includes(path));
+  if (!entry) return {};
+  const text = Buffer.from(await deps.source.blob(entry.oid, MAX_PROJECT_FILE_BYTES)).toString('utf8');
+  return (parseDocument(entry.path, text).parsed?.value as Doc | null | undefined) ?? {};
+}
+
+async function findProviderSnapshot(
+  ctx: OperationContext,
+  live: FleetSnapshot | null,
+  plannedProviders: ReadonlyMap<string, string>,
+  name: string,
+): Promise<FleetSnapshot | null> {
+  const synthetic = plannedProviders.get(name);
+  if (synthetic !== undefined) return ctx.reader.read(synthetic);
+  if (live?.fleet.stacks.has(name)) return live;
+  const applied = ctx.deps.store.applied(name);
+  return applied ? ctx.reader.read(applied.revision) : null;
+}

@@ -1,0 +1,175 @@
+// Plans every restore of a group recovery up front, each as if its providers had already been recovered.
+import type { ParsedArchive } from '../../../core/archive/manifest.ts';
+import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
+import { indexObserved } from '../../../core/diff/observed-index.ts';
+import type { Recover } from '../../../core/spec/kinds/request.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import type { Observed } from '../../../core/state/observed.ts';
+import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import { ArchiveSource } from '../../archive/archive-source.ts';
+import { readArchive, readArchiveGroup, requireArchiveTools } from '../../archive/read-archive.ts';
+import { computeSyntheticId, type SyntheticFile } from '../../archive/synthetic-commit.ts';
+import { OperationContext } from '../../context.ts';
+import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
+import { checkRestoreSpace } from '../plan/free-space.ts';
+import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
+import type { RestorePlan } from '../plan/restore-plan.ts';
+import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+
+export type RecoverRequest = Pick<
+  Recover,
+  'stacks' | 'archive' | 'rename' | 'ports' | 'skipIntegration' | 'safety' | 'then'
+>;
+
+export interface RecoverStep {
+  readonly stack: string;
+  readonly target: string;
+  /** The targets that must be recovered first. */
+  readonly needs: readonly string[];
+  readonly restore: RestorePlan;
+}
+
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
+export interface RecoverPlan {
+  /** The ID of a group archive or of a single stack's archive. */
+  readonly archive: string;
+  readonly layers: readonly (readonly RecoverStep[])[];
+  /** The plan's description for display. It is excluded from the digest. */
+  readonly lines: readonly string[];
+}
+
+export type RecoverPlanResult =
+  | { readonly kind: 'plan'; readonly plan: RecoverPlan }
+  /** The request is valid but cannot run yet. */
+  | { readonly kind: 'wait'; readonly why: string };
+
+export const computeRecoverDigest = ({ archive, layers }: RecoverPlan): string =>
+  sha256(
+    canonicalJson({
+      operation: 'recover',
+      archive,
+      layers: layers.map((layer) => layer.map((step) => ({ ...step, restore: computeRestoreDigest(step.restore) }))),
+    }),
+  );
+
+export const listRecoverSteps = ({ layers }: RecoverPlan): readonly RecoverStep[] => layers.flat();
+
+/**
+ * Changes no stack. Throws ARCHIVE_* for a damaged or untrusted archive, NOT_FOUND for a provider that is not present,
+ * recovered or skipped, or the Fault of another failed check.
+ */
+export async function planRecover(
+  ctx: OperationContext,
+  request: RecoverRequest,
+  signal: AbortSignal,
+): Promise<RecoverPlanResult> {
+  const { deps } = ctx;
+  const { archives } = requireArchiveTools(deps);
+  const { members, edges } = await readArchiveGroup(archives, request.archive);
+  const parsedByStack = new Map<string, ParsedArchive>();
+  for (const { stack, archive } of members)
+    if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));
+  const order = orderRecovery({
+    members,
+    edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
+    stacks: request.stacks,
+    ...(request.rename ? { rename: request.rename } : {}),
+    ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
+  });
+  await checkRestoreSpace(
+    ctx,
+    [...parsedByStack].map(([stack, { manifest }]) => ({
+      manifest,
+      target: request.rename?.[stack] ?? stack,
+      safety: request.safety !== 'none',
+    })),
+    signal,
+  );
+
+  const source = new ArchiveSource(deps, archives.store);
+  const plannedProviders = new Map<string, string>();
+  const providerFiles = new Map<string, SyntheticFile>();
+  let { vault } = deps;
+  const layers: RecoverStep[][] = [];
+  const plannedStacks: { readonly name: string; readonly resolved: { readonly desired: Desired } }[] = [];
+  for (const layer of order) {
+    const steps: RecoverStep[] = [];
+    for (const node of layer) {
+      const planned = await planMember(
+        new OperationContext({ ...deps, source, vault }),
+        node,
+        request,
+        plannedProviders,
+        signal,
+      );
+      if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
+      const plan = embedProviderFiles(planned.plan, providerFiles);
+      plannedStacks.push({ name: node.target, resolved: { desired: planned.desired } });
+      steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan });
+      for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
+      plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
+      const manifest = parsedByStack.get(node.stack)?.manifest;
+      if (manifest && vault) {
+        const values = await openVaultValues(deps, manifest, signal);
+        const baseVault = vault;
+        const content = { values, stack: node.stack, target: node.target, group: manifest.group };
+        const { writes } = await planVaultWrites(content, (key, scope) => baseVault.find(key, [scope]));
+        vault = previewVault(baseVault, writes, deps.clock);
+      }
+    }
+    layers.push(steps);
+  }
+  // Each plan was already checked against the running containers. Now check the plans against each other.
+  const [conflict] = findClaimConflicts(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
+  if (conflict) throw conflict;
+  const steps = layers.flat();
+  const lines = [
+    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${layers.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
+    ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
+  ];
+  return { kind: 'plan', plan: { archive: request.archive, layers, lines } };
+}
+
+const EMPTY_ENGINE: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
+
+/** Uses the integrations in the stack's manifest, or those in the group's manifest for an older archive. */
+function listEdges(
+  consumer: string,
+  { manifest, derived }: ParsedArchive,
+  group: readonly RecoverEdge[],
+): RecoverEdge[] {
+  if (derived.includes('integrate')) return group.filter((edge) => edge.consumer === consumer);
+  return Object.entries(manifest.integrate).map(([plug, { provider }]) => ({ consumer, plug, provider }));
+}
+
+const planMember = (
+  ctx: OperationContext,
+  node: RecoverNode,
+  { ports, skipIntegration, safety, then }: RecoverRequest,
+  plannedProviders: ReadonlyMap<string, string>,
+  signal: AbortSignal,
+) => {
+  const request = {
+    stack: node.stack,
+    target: node.target,
+    archive: node.archive,
+    integrate: node.integrate,
+    ...(ports?.[node.stack] ? { ports: ports[node.stack] } : {}),
+    ...(skipIntegration ? { skipIntegration } : {}),
+    ...(safety ? { safety } : {}),
+    ...(then ? { then } : {}),
+  };
+  return planRestore(ctx, request, signal, plannedProviders);
+};
+
+/** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */
+function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string, SyntheticFile>): RestorePlan {
+  const files = plan.made.files.map((file) => {
+    const found = file.blob || file.text !== undefined ? undefined : providerFiles.get(file.oid);
+    if (!found) return file;
+    const { blob, text } = found;
+    return { ...file, ...(blob ? { blob } : {}), ...(text === undefined ? {} : { text }) };
+  });
+  const synthetic = { ...plan.made, files };
+  return { ...plan, made: synthetic, commit: computeSyntheticId(synthetic) };
+}

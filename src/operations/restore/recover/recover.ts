@@ -1,0 +1,160 @@
+// Restores the stacks of a group archive, providers first. A failed stack blocks only the stacks that depend on it.
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { Hold } from '../../../core/state/applied.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { RestoreOptions } from '../restore.ts';
+import { getRestoreRecord, listUnfinishedRestores } from '../restore-record.ts';
+import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
+import { withTransferHooks } from '../transfer-hooks.ts';
+import { listRecoverSteps, type RecoverPlan } from './plan-recover.ts';
+
+export interface RecoverOutcome {
+  readonly state: 'waits' | 'done' | 'failed' | 'blocked';
+  readonly message: string;
+  readonly phases: readonly string[];
+}
+
+/** The progress of a recovery, stored as `recover/<id>`. */
+export interface RecoverRecord {
+  readonly id: string;
+  readonly archive: string;
+  readonly startedAtMs: number;
+  readonly endedAtMs: number;
+  readonly holdsBefore: Readonly<Record<string, Hold | null>>;
+  /** The outcome for each target stack. */
+  readonly outcomes: Readonly<Record<string, RecoverOutcome>>;
+}
+
+const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
+const recoverKey = (id: string): string => `recover/${id}`;
+
+export const getRecoverRecord = (deps: Pick<Dependencies, 'store'>, id: string): RecoverRecord | null =>
+  (deps.store.value(recoverKey(id)) as RecoverRecord | undefined) ?? null;
+
+/**
+ * Runs the plan and returns a summary. The caller must hold the leases of all targets. Throws RESTORE_FAILED with every
+ * outcome if a stack failed. After CANCELLED, ENGINE_UNREACHABLE or LOCK_HELD, call it again with the same `id` to
+ * resume.
+ */
+export async function recover(
+  ctx: OperationContext,
+  plan: RecoverPlan,
+  options: RestoreOptions & { readonly id: string },
+): Promise<string> {
+  const { store, clock, redact } = ctx.deps;
+  const { id, signal } = options;
+  const steps = listRecoverSteps(plan);
+  let record = getRecoverRecord(ctx.deps, id) ?? beginRecovery(ctx.deps, id, plan);
+  const save = (change: Partial<RecoverRecord>): void => {
+    record = { ...record, ...change };
+    store.putValue(recoverKey(id), record);
+  };
+  const getOutcome = (target: string): RecoverOutcome =>
+    record.outcomes[target] ?? { state: 'waits', message: '', phases: [] };
+  const updateOutcome = (target: string, change: Partial<RecoverOutcome>): void => {
+    save({ outcomes: { ...record.outcomes, [target]: { ...getOutcome(target), ...change } } });
+    if (change.state !== undefined)
+      options.note?.(`${target}: ${change.state}${change.message ? `: ${change.message}` : ''}`);
+  };
+
+  if (record.endedAtMs === 0) {
+    for (const { target } of steps) holdTarget(ctx.deps, id, target);
+    for (const step of steps) {
+      const { target } = step;
+      if (getOutcome(target).state !== 'waits') continue;
+      signal.throwIfAborted();
+      const failedProvider = step.needs.find((name) => getOutcome(name).state !== 'done');
+      if (failedProvider !== undefined) {
+        updateOutcome(target, {
+          state: 'blocked',
+          message: `its provider ${failedProvider} was not recovered; nothing was changed`,
+        });
+        continue;
+      }
+      const completedPhases = {
+        has: (phase: string) => getOutcome(target).phases.includes(phase),
+        add: (phase: string) => updateOutcome(target, { phases: [...getOutcome(target).phases, phase] }),
+      };
+      try {
+        await withTransferHooks(
+          ctx,
+          'recover',
+          { from: target, to: target },
+          { ...options, startedAtMs: record.startedAtMs, completedPhases },
+          () =>
+            runOrResumeRestore(ctx, step.restore, {
+              ...options,
+              id: toRestoreId(id, target),
+              note: (line) => options.note?.(`${target}: ${line}`),
+            }),
+        );
+        updateOutcome(target, { state: 'done', message: `restored from archive ${step.restore.archive.slice(0, 12)}` });
+      } catch (error) {
+        const fault = asFault(error, 'RESTORE_FAILED');
+        // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
+        if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+        updateOutcome(target, { state: 'failed', message: redact(fault.message) });
+      }
+    }
+    for (const { target } of steps) releaseTarget(ctx.deps, record, target);
+    save({ endedAtMs: clock.nowMs() });
+  }
+  const summary = steps
+    .map(({ target }) => `${target}: ${getOutcome(target).state}${parenthesize(getOutcome(target).message)}`)
+    .join('; ');
+  if (steps.every(({ target }) => getOutcome(target).state === 'done')) return summary;
+  throw new Fault('RESTORE_FAILED', `not every stack was recovered: ${summary}`, {
+    data: { recover: id, done: steps.map((step) => step.target).filter((name) => getOutcome(name).state === 'done') },
+  });
+}
+
+const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
+
+function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): RecoverRecord {
+  const { store, clock } = deps;
+  const steps = listRecoverSteps(plan);
+  for (const { target, restore: restorePlan } of steps)
+    if ((store.applied(target)?.desired.digest ?? null) !== restorePlan.live)
+      throw new Fault('PLAN_STALE', `stack ${target} has changed since the plan was created`);
+  const record: RecoverRecord = {
+    id,
+    archive: plan.archive,
+    startedAtMs: clock.nowMs(),
+    endedAtMs: 0,
+    holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),
+    outcomes: {},
+  };
+  store.putValue(recoverKey(id), record);
+  return record;
+}
+
+const getCurrentHold = ({ store }: Dependencies, target: string): Hold | null =>
+  store.holds(target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
+
+/** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
+function holdTarget(deps: Dependencies, id: string, target: string): void {
+  if (getRestoreRecord(deps, toRestoreId(id, target)) !== null) return;
+  const { store, clock } = deps;
+  store.putHold(target, {
+    kind: 'held',
+    reason: `recovery ${id} is in progress`,
+    sinceMs: clock.nowMs(),
+    untilMs: 0,
+    service: '',
+  });
+}
+
+/** Reinstates the previous hold, unless a restore has replaced the recovery's hold. */
+function releaseTarget(deps: Dependencies, { id, holdsBefore }: RecoverRecord, target: string): void {
+  const hold = getCurrentHold(deps, target);
+  // A successful restore either removes the hold or sets one with a cause.
+  if (hold === null || hold.because !== undefined) return;
+  const isRollingBack = listUnfinishedRestores(deps).some(
+    (restore) => restore.plan.target === target && restore.id.startsWith(toRestoreId(id, target)),
+  );
+  if (isRollingBack) return;
+  const previous = holdsBefore[target];
+  if (previous) deps.store.putHold(target, previous);
+  else deps.store.deleteHold(target, 'held', '');
+}

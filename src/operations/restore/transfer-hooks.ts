@@ -1,0 +1,72 @@
+// Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
+import { selectOperationPhases } from '../../core/hook/select-phases.ts';
+import type { OperationContext } from '../context.ts';
+import { loadDeployedSubject } from '../hooks/load-revision.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { withHooks } from '../hooks/run-phase.ts';
+import { acquireLeases } from '../leases.ts';
+
+/** Persists the completed phases, so that they do not run again after a crash. */
+export interface CompletedPhaseLog {
+  has(phase: string): boolean;
+  add(phase: string): void;
+}
+
+export interface TransferHookOptions {
+  readonly signal: AbortSignal;
+  readonly note?: (line: string) => void;
+  readonly startedAtMs: number;
+  readonly completedPhases: CompletedPhaseLog;
+}
+
+/** Skips the hooks of a stack that is not deployed. Stops at the first failed phase and throws its Fault. */
+export async function withTransferHooks<T>(
+  ctx: OperationContext,
+  operation: 'recover' | 'clone' | 'move',
+  stacks: { readonly from: string; readonly to: string },
+  options: TransferHookOptions,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { before, after } = selectOperationPhases(operation);
+  await runPhases(ctx, operation, stacks.from, before, 'deployed', options);
+  const result = await work();
+  await runPhases(ctx, operation, stacks.to, after, 'this', options);
+  return result;
+}
+
+async function runPhases(
+  ctx: OperationContext,
+  operation: 'recover' | 'clone' | 'move',
+  stack: string,
+  phases: readonly string[],
+  runs: 'deployed' | 'this',
+  { signal, note, startedAtMs, completedPhases }: TransferHookOptions,
+): Promise<void> {
+  const pending = phases.filter((phase) => !completedPhases.has(phase));
+  if (pending.length === 0) return;
+  const applied = ctx.deps.store.applied(stack);
+  if (applied) {
+    const leases = acquireLeases(ctx.deps, [stack]);
+    try {
+      const progress = note ? { note } : {};
+      for (const { state, fault } of await resumeInterruptedHooks(ctx, [stack], { signal, ...progress }))
+        if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
+      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runs };
+      const completed = {
+        has: (phase: string) => !pending.includes(phase) || completedPhases.has(phase),
+        add: completedPhases.add,
+      };
+      await withHooks(
+        ctx,
+        subject,
+        operation,
+        { signal, ...progress, attempt: startedAtMs, completed },
+        async () => {},
+      );
+    } finally {
+      leases.release();
+    }
+  }
+  // Record the phases even if no stack was deployed. A resumed run must not fire them on the stack that it created.
+  for (const phase of pending) if (!completedPhases.has(phase)) completedPhases.add(phase);
+}

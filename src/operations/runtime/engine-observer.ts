@@ -1,0 +1,39 @@
+// Merges concurrent observations of the engine into one. A caller never gets an observation that started before its
+// call.
+import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { ContainerEngine } from '../../ports/container-engine.ts';
+
+export type InspectScope = 'known' | 'all' | readonly string[];
+
+export class EngineObserver {
+  readonly #engine: ContainerEngine;
+  /** The observation that has not started yet. Later callers join it. */
+  #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(engine: ContainerEngine) {
+    this.#engine = engine;
+  }
+
+  observe(inspect: InspectScope): Promise<ObservedIndex> {
+    if (this.#next) {
+      this.#next.inspect = mergeScopes(this.#next.inspect, inspect);
+      return this.#next.promise;
+    }
+    const request: { inspect: Set<string> | 'all' | 'known' } = { inspect: mergeScopes('known', inspect) };
+    const promise = this.#running.then(async () => {
+      this.#next = null;
+      const wanted = request.inspect;
+      return indexObserved(await this.#engine.observe({ inspect: wanted instanceof Set ? [...wanted] : wanted }));
+    });
+    this.#next = Object.assign(request, { promise });
+    this.#running = promise.catch(() => {});
+    return promise;
+  }
+}
+
+function mergeScopes(before: Set<string> | 'all' | 'known', more: InspectScope): Set<string> | 'all' | 'known' {
+  if (before === 'all' || more === 'all') return 'all';
+  if (more === 'known') return before;
+  return new Set([...(before instanceof Set ? before : []), ...more]);
+}

@@ -1,0 +1,18 @@
+// Reads the end of a container's log for an error report. The lines are truncated and redacted.
+import type { Dependencies } from '../dependencies.ts';
+
+const MAX_LINES = 20;
+const MAX_LINE_LENGTH = 500;
+
+export async function readLogTail(deps: Pick<Dependencies, 'engine' | 'redact'>, id: string): Promise<string[]> {
+  const lines: string[] = [];
+  try {
+    for await (const line of deps.engine.logs(id, { tail: MAX_LINES, signal: AbortSignal.timeout(5_000) })) {
+      lines.push(deps.redact(line.text).slice(0, MAX_LINE_LENGTH));
+      if (lines.length >= MAX_LINES) break;
+    }
+  } catch {
+    // The container may have been removed. A missing log must not hide the error that is being reported.
+  }
+  return lines;
+}

@@ -1,0 +1,85 @@
+// Accepts a tip only if it descends from the last accepted commit. The operator must approve a force push or another
+// repository.
+import { Fault } from '../../core/fault.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { rememberOverlayIfSafe } from '../overlay/setting.ts';
+
+export const acceptedKey = (source: string): string => `accepted/${source}`;
+/** The key of the SourceSpec that this state directory was last deployed from. */
+export const SOURCE_KEY = 'source';
+
+const rewrittenTipKey = (source: string): string => `rewritten-tip/${source}`;
+
+/** Returns the last tip that the controller rejected for its rewritten history, or null. */
+export const readRewrittenTip = ({ store, source }: Dependencies): string | null =>
+  (store.value(rewrittenTipKey(source.spec.name)) as string | undefined) ?? null;
+
+/** The record tells the controller later, even after a restart, whether this tip was accepted or replaced. */
+export function recordRewrittenTip(deps: Dependencies, tip: string): void {
+  if (readRewrittenTip(deps) !== tip) deps.store.putValue(rewrittenTipKey(deps.source.spec.name), tip);
+}
+
+/**
+ * Returns HISTORY_REWRITTEN unless `tip` descends from the accepted commit or none was accepted yet. It checks the
+ * ledger as well as the state, because restoring the state does not roll the ledger back.
+ */
+export async function checkAncestry(deps: Dependencies, tip: string): Promise<Fault | null> {
+  const { source, store, trust } = deps;
+  const accepted = new Set([store.value(acceptedKey(source.spec.name)), trust?.ledger?.acceptedTip()]);
+  for (const commit of accepted)
+    if (typeof commit === 'string' && commit !== tip && !(await descendsFrom(deps, tip, commit)))
+      return createRewrittenFault(deps, tip, commit);
+  return null;
+}
+
+/** Whether the source reported that this object does not exist, as opposed to being damaged or unreadable. */
+export const isObjectMissing = (error: unknown, oid: string): error is Fault =>
+  error instanceof Fault && error.code === 'GIT_OBJECT_MISSING' && error.data['oid'] === oid;
+
+/** Whether `tip` descends from `from`. */
+export async function descendsFrom({ source }: Dependencies, tip: string, from: string): Promise<boolean> {
+  try {
+    return await source.descends(tip, from);
+  } catch (error) {
+    // A different repository lacks the commit altogether. Any other read error proves nothing about ancestry.
+    if (isObjectMissing(error, from)) return false;
+    throw error;
+  }
+}
+
+function createRewrittenFault({ source, store }: Dependencies, tip: string, accepted: string): Fault {
+  const before = store.value(SOURCE_KEY) as { readonly url?: unknown } | undefined;
+  const previousUrl = typeof before?.url === 'string' && before.url !== source.spec.url ? before.url : null;
+  return new Fault(
+    'HISTORY_REWRITTEN',
+    `${source.spec.ref} is at ${tip.slice(0, 12)}, which does not descend from ${accepted.slice(0, 12)}, the last accepted commit`,
+    { data: { tip, ...(previousUrl === null ? {} : { source: source.spec.url, before: previousUrl }) } },
+  );
+}
+
+/**
+ * Stores `tip` as accepted, along with its source. Throws HISTORY_REWRITTEN if it does not descend from the last
+ * accepted commit, unless `rewritten` is set. Throws PLAN_STALE if another process accepts a commit concurrently.
+ */
+export async function acceptRevision(
+  deps: Dependencies,
+  tip: string,
+  options: { readonly rewritten?: boolean } = {},
+): Promise<void> {
+  const { source, store, trust } = deps;
+  const ledger = trust?.ledger;
+  const before = ledger?.acceptedTip() ?? null;
+  if (options.rewritten !== true) {
+    const fault = await checkAncestry(deps, tip);
+    if (fault) throw fault;
+  }
+  if (ledger && !ledger.acceptTip(tip, before, deps.clock.nowMs()))
+    throw new Fault(
+      'PLAN_STALE',
+      `another process changed the accepted commit, which was ${before?.slice(0, 12) ?? 'none'}`,
+    );
+  await source.pin('accepted', tip);
+  store.putValue(acceptedKey(source.spec.name), tip);
+  store.putValue(SOURCE_KEY, source.spec);
+  await rememberOverlayIfSafe(deps);
+}

@@ -1,0 +1,96 @@
+// Loads the fleet that a commit declares, and caches the last few results.
+import { type LoadCache, load } from '../../core/spec/load.ts';
+import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
+import type { Listing } from '../../core/state/listing.ts';
+import type { Revision } from '../../core/state/revision.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { ComposeQueries } from './compose-queries.ts';
+import { RequestReader } from './request-reader.ts';
+import { getRepositoryName, listDeployedStacks, readNameRecords, storeNameRecords } from './stack-names.ts';
+
+/** The size limit for a declaration file. */
+export const MAX_SPEC_BYTES = 1024 * 1024;
+
+const MAX_CACHED_SNAPSHOTS = 3;
+
+export interface FleetSnapshot {
+  readonly revision: Revision;
+  readonly listing: Listing;
+  readonly fleet: LoadedFleet;
+}
+
+export class FleetReader {
+  readonly #deps: Dependencies;
+  readonly #compose: ComposeQueries;
+  readonly #cache: LoadCache = new Map();
+  readonly #snapshots = new Map<string, FleetSnapshot>();
+  readonly #readers = new WeakMap<FleetSnapshot, RequestReader>();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#compose = new ComposeQueries(deps);
+  }
+
+  async read(commit: string): Promise<FleetSnapshot> {
+    const cached = this.#snapshots.get(commit);
+    return cached && (await this.#readers.get(cached)?.isCurrent()) ? cached : this.#load(commit);
+  }
+
+  /** Whether the same commit now declares something else, for example because an untracked `.env` selects other profiles. */
+  async hasChanged(snapshot: FleetSnapshot): Promise<boolean> {
+    if (await this.#readers.get(snapshot)?.isCurrent()) return false;
+    // A failure counts as a change, so that the caller reads again and reports it.
+    const current = await this.read(snapshot.revision.commit).catch(() => null);
+    return current === null || summarize(current.fleet) !== summarize(snapshot.fleet);
+  }
+
+  async #load(commit: string): Promise<FleetSnapshot> {
+    const { source, store, settings, hostFiles } = this.#deps;
+    const facts = await source.commit(commit);
+    const listing = await source.list(commit);
+    const reader = new RequestReader(this.#deps, hostFiles, this.#compose, listing);
+    const input: LoadInput = {
+      listing,
+      bundled: settings.bundled,
+      repositoryName: getRepositoryName(source.spec.url),
+      // An archive may come from a machine with an overlay.
+      hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
+      deployed: listDeployedStacks(store),
+      nameRecords: readNameRecords(store),
+    };
+    const loading = load(input, this.#cache);
+    let step = loading.next();
+    while (!step.done) {
+      const texts = new Map<LoadRequest, Text>();
+      for (const request of step.value) texts.set(request, await reader.read(request));
+      step = loading.next(texts);
+    }
+    storeNameRecords(store, step.value);
+    const snapshot: FleetSnapshot = {
+      revision: {
+        source: source.spec.name,
+        ref: source.spec.ref.startsWith('refs/') ? source.spec.ref : `refs/heads/${source.spec.ref}`,
+        commit,
+        tree: facts.tree,
+        subject: facts.subject,
+        author: facts.author,
+        committedAtMs: facts.committedAtMs,
+        signer: null,
+      },
+      listing,
+      fleet: step.value,
+    };
+    this.#readers.set(snapshot, reader);
+    this.#snapshots.set(commit, snapshot);
+    const [oldest] = this.#snapshots.keys();
+    if (this.#snapshots.size > MAX_CACHED_SNAPSHOTS && oldest !== undefined) this.#snapshots.delete(oldest);
+    return snapshot;
+  }
+}
+
+const summarize = ({ stacks, broken, diagnostics }: LoadedFleet): string =>
+  JSON.stringify([
+    [...stacks.values()].map(({ sourceDigest, extensions }) => [sourceDigest, extensions]),
+    [...broken],
+    diagnostics,
+  ]);

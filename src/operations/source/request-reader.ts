@@ -1,0 +1,94 @@
+// Answers the loader's requests for one commit, and tracks the answers that can change while the commit stays the same.
+import { isAbsolute, join, resolve } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { LoadRequest, Query, Text } from '../../core/spec/loaded.ts';
+import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
+import type { Listing } from '../../core/state/listing.ts';
+import type { HostFiles } from '../../ports/host-files.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { ComposeQueries } from './compose-queries.ts';
+import { listManagedProjects } from './stack-names.ts';
+
+export class RequestReader {
+  readonly #deps: Dependencies;
+  readonly #hostFiles: HostFiles;
+  readonly #compose: ComposeQueries;
+  readonly #oids: ReadonlyMap<string, string>;
+  /** The fingerprint of each host path that was read. It is undefined for a file that did not exist. */
+  readonly #fingerprints = new Map<string, string | undefined>();
+  #hasRetryableFailure = false;
+  #managedProjects: Promise<string[]> | undefined;
+
+  constructor(deps: Dependencies, hostFiles: HostFiles, compose: ComposeQueries, listing: Listing) {
+    this.#deps = deps;
+    this.#hostFiles = hostFiles;
+    this.#compose = compose;
+    this.#oids = new Map(listing.entries.map(({ path, oid }) => [path, oid]));
+  }
+
+  /** A failure of the repository is thrown. Other failures are answers, so that they stop one stack only. */
+  async read(request: LoadRequest): Promise<Text> {
+    if (typeof request === 'string') return this.#readTracked(request, true);
+    if (request.kind === 'lenient-text') return this.#readTracked(request.path, false);
+    try {
+      return await this.#answer(request);
+    } catch (error) {
+      if (!(error instanceof Fault)) throw error;
+      if (error.code !== 'COMPOSE_INVALID') this.#hasRetryableFailure = true;
+      return { refused: 'failed', code: error.code, message: this.#deps.redact(error.message), help: error.help };
+    }
+  }
+
+  /** Whether the same requests would still get the same answers. */
+  async isCurrent(): Promise<boolean> {
+    if (this.#hasRetryableFailure) return false;
+    const checks = [...this.#fingerprints].map(([path, fingerprint]) =>
+      this.#hostFiles.stat(path).then(
+        (stat) => stat?.fingerprint === fingerprint,
+        () => false,
+      ),
+    );
+    return (await Promise.all(checks)).every(Boolean);
+  }
+
+  async #answer(query: Exclude<Query, { kind: 'lenient-text' }>): Promise<Text> {
+    if (query.kind === 'host-file') return this.#readHostFile(query.path);
+    if (query.kind === 'managed-projects') {
+      this.#managedProjects ??= listManagedProjects(this.#deps);
+      return JSON.stringify(await this.#managedProjects);
+    }
+    if (query.kind !== 'decrypt') return this.#compose.answer(query);
+    const sops = this.#deps.providers?.sopsFiles;
+    if (!sops) throw new Fault('SECRET_REFUSED', 'SOPS decryption is not configured');
+    return new TextDecoder().decode(await sops.decrypt(query.path, Buffer.from(query.text)));
+  }
+
+  async #readHostFile(path: string): Promise<Text> {
+    const { overlay, allowedDirectories } = this.#hostFiles;
+    if (overlay === null && !isAbsolute(path)) return { refused: 'missing' };
+    const hostPath = resolve(overlay ?? '/', path);
+    if (isAbsolute(path) && !allowedDirectories.some((directory) => hostPath.startsWith(join(directory, '/'))))
+      throw new Fault('HOST_FILE_REFUSED', 'the file is outside the allowed directories');
+    const stat = await this.#hostFiles.stat(hostPath);
+    this.#fingerprints.set(hostPath, stat?.fingerprint);
+    if (stat?.kind !== 'file') return { refused: stat ? 'not-a-file' : 'missing' };
+    return new TextDecoder().decode(await this.#hostFiles.read(hostPath, MAX_TEXT_BYTES));
+  }
+
+  async #readTracked(path: string, requiresUtf8: boolean): Promise<Text> {
+    const oid = this.#oids.get(path);
+    if (!oid) return { refused: 'missing' };
+    let bytes: Uint8Array;
+    try {
+      bytes = await this.#deps.source.blob(oid, MAX_TEXT_BYTES);
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return { refused: 'too-large' };
+      throw error;
+    }
+    try {
+      return new TextDecoder('utf-8', { fatal: requiresUtf8 }).decode(bytes);
+    } catch {
+      return { refused: 'not-utf8' };
+    }
+  }
+}

@@ -1,0 +1,212 @@
+// Indexes the commits and tags that contain statements, so that an evaluation reads only the relevant objects.
+import { Fault } from '../../core/fault.ts';
+import { readGitObject } from '../../core/trust/signature/git-object.ts';
+import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
+import type { SignedObject } from '../../ports/source.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { descendsFrom } from '../source/accept-revision.ts';
+
+const MAX_COMMITS = 200_000;
+/** Limits the index size. This is enough for years of requests. */
+const MAX_INDEXED_COMMITS = 50_000;
+/** A squash commit can mention several files, but usually only a few. */
+const MAX_SUBJECTS = 5;
+/** Limits the total size of the statements read for one snapshot. */
+export const MAX_TOTAL_STATEMENT_BYTES = 64 * 1024 * 1024;
+/**
+ * Limits the statements per policy version. This covers years of signatures and takes about half a second to verify.
+ */
+const MAX_PARTIAL_READ_COUNT = 500;
+export const MAX_PARTIAL_READ_BYTES = 16 * 1024 * 1024;
+const READ_CONCURRENCY = 32;
+const BATCH_SIZE = 256;
+
+/** The unverified index entry of one commit or tag. It is stored as JSON. */
+export interface StatementEntry {
+  readonly oid: string;
+  readonly isPolicy: boolean;
+  /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
+  readonly subjects: readonly string[];
+}
+
+interface StoredIndex {
+  readonly tip: string;
+  readonly commits: readonly StatementEntry[];
+  readonly tags: readonly StatementEntry[];
+  /** True if commits were dropped because the index reached its limit. */
+  readonly isFull: boolean;
+}
+
+export interface StatementScan {
+  /** Tags come before commits, each with the most recently pushed first. */
+  readonly entries: readonly StatementEntry[];
+  /**
+   * Why the scan is incomplete, if it is. The caller must then authorise no request, because it could miss a rejection.
+   */
+  readonly incomplete: Fault | null;
+}
+
+export async function scanStatements(deps: Dependencies, tip: string): Promise<StatementScan> {
+  const { source, store } = deps;
+  const key = `trust-words/${source.spec.name}`;
+  const stored = store.value(key) as StoredIndex | undefined;
+  const isFastForward = stored !== undefined && (await descendsFrom(deps, tip, stored.tip));
+  const tags = await scanTags(deps, stored?.tags ?? []);
+  let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly StatementEntry[], isFull: false };
+  if (!isFastForward || stored.tip !== tip) {
+    let newCommits: readonly string[];
+    try {
+      newCommits = await source.commitsSince(tip, isFastForward ? stored.tip : null, MAX_COMMITS);
+    } catch (error) {
+      if (!(error instanceof Fault && error.code === 'GIT_TOO_LARGE')) throw error;
+      return { entries: [...tags.entries, ...commits], incomplete: error };
+    }
+    const newEntries: StatementEntry[] = [];
+    for await (const entry of indexObjects(deps, newCommits)) {
+      if (entry.subjects.length === 0) continue;
+      if (commits.length + newEntries.length < MAX_INDEXED_COMMITS) newEntries.push(entry);
+      else isFull = true;
+    }
+    commits = [...newEntries, ...commits];
+  }
+  if (!isFastForward || stored.tip !== tip || tags.entries !== stored.tags)
+    store.putValue(key, { tip, commits, tags: tags.entries, isFull } satisfies StoredIndex);
+  const overflow = isFull
+    ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
+    : null;
+  return { entries: [...tags.entries, ...commits], incomplete: tags.incomplete ?? overflow };
+}
+
+async function scanTags(
+  deps: Dependencies,
+  stored: readonly StatementEntry[],
+): Promise<{ readonly entries: readonly StatementEntry[]; readonly incomplete: Fault | null }> {
+  let oids: readonly string[];
+  try {
+    oids = await deps.source.tags();
+  } catch (error) {
+    if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_UNREACHABLE'))
+      return { entries: stored, incomplete: error };
+    throw error;
+  }
+  const present = new Set(oids);
+  const known = new Set(stored.map((entry) => entry.oid));
+  if (present.size === known.size && oids.every((oid) => known.has(oid))) return { entries: stored, incomplete: null };
+  // New tags go first regardless of their names, so that a signature pushed after a flood is still read.
+  const unknown = [...present].filter((oid) => !known.has(oid));
+  const newEntries: StatementEntry[] = [];
+  for await (const entry of indexObjects(deps, unknown)) newEntries.push(entry);
+  return { entries: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
+}
+
+async function* indexObjects(deps: Dependencies, oids: readonly string[]): AsyncGenerator<StatementEntry> {
+  for (let offset = 0; offset < oids.length; offset += READ_CONCURRENCY) {
+    const batch = oids.slice(offset, offset + READ_CONCURRENCY);
+    const objects = await Promise.all(batch.map((oid) => tryReadObject(deps, oid)));
+    for (const [index, oid] of batch.entries()) yield indexObject(oid, objects[index] ?? null);
+  }
+}
+
+function indexObject(oid: string, object: SignedObject | null): StatementEntry {
+  const parse = object === null ? null : parseStatement(object);
+  if (object === null || parse === null || parse.kind === 'none') return { oid, isPolicy: false, subjects: [] };
+  if (parse.kind === 'refused')
+    return { oid, isPolicy: false, subjects: findMentionedSubjects(object).slice(0, MAX_SUBJECTS) };
+  const { type, subject } = parse.claims;
+  return { oid, isPolicy: type === 'policy', subjects: [subject] };
+}
+
+/** Reads the first statements up to the limits. Use it only where a skipped statement cannot grant a permission. */
+export async function readStatementsUpToLimit(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
+): Promise<ReadonlyMap<string, SignedObject>> {
+  const objects = new Map<string, SignedObject>();
+  let sizeBytes = 0;
+  for (const { oid } of entries.slice(0, MAX_PARTIAL_READ_COUNT)) {
+    const object = await tryReadObject(deps, oid);
+    if (object === null || sizeBytes + object.bytes.length > MAX_PARTIAL_READ_BYTES) continue;
+    sizeBytes += object.bytes.length;
+    objects.set(oid, object);
+  }
+  return objects;
+}
+
+/** Reads all the statements. Throws GIT_TOO_LARGE if their total size exceeds the limit. */
+export async function readAllStatements(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
+): Promise<ReadonlyMap<string, SignedObject>> {
+  const objects = new Map<string, SignedObject>();
+  let sizeBytes = 0;
+  for (const { oid } of entries) {
+    const object = await tryReadObject(deps, oid);
+    if (object === null) continue;
+    sizeBytes += object.bytes.length;
+    if (sizeBytes > MAX_TOTAL_STATEMENT_BYTES)
+      throw new Fault(
+        'GIT_TOO_LARGE',
+        `the statements for this commit exceed ${MAX_TOTAL_STATEMENT_BYTES / 1024 / 1024} MiB in total; remove finished requests`,
+      );
+    objects.set(oid, object);
+  }
+  return objects;
+}
+
+/** Reads all the statements in batches, to bound memory use. */
+export async function* readStatementBatches(
+  deps: Dependencies,
+  entries: readonly StatementEntry[],
+): AsyncGenerator<readonly SignedObject[]> {
+  for (let offset = 0; offset < entries.length; offset += BATCH_SIZE) {
+    const batch = entries.slice(offset, offset + BATCH_SIZE);
+    const objects: SignedObject[] = [];
+    for (let from = 0; from < batch.length; from += READ_CONCURRENCY)
+      for (const object of await Promise.all(
+        batch.slice(from, from + READ_CONCURRENCY).map(({ oid }) => tryReadObject(deps, oid)),
+      ))
+        if (object !== null) objects.push(object);
+    yield objects;
+  }
+}
+
+/** Returns the statement's own commit, or the target of its tag. */
+export function getStatementCommit({ oid, type, bytes }: SignedObject): string | null {
+  if (type === 'commit') return oid;
+  const tag = readGitObject(type, bytes, { strict: true });
+  return tag.kind === 'parsed' && tag.object.kind === 'tag' ? tag.object.target : null;
+}
+
+/**
+ * Reads a file at a statement's commit. Returns null if the file is absent or too large, and undefined if a missing git
+ * object makes that unknown.
+ */
+export async function readFileAtStatement(
+  { source }: Dependencies,
+  object: SignedObject,
+  path: string,
+  maxBytes: number,
+): Promise<Uint8Array | null | undefined> {
+  const commit = getStatementCommit(object);
+  if (commit === null) return null;
+  try {
+    const entry = (await source.list(commit)).entries.find((entry) => entry.path === path);
+    return entry === undefined ? null : await source.blob(entry.oid, maxBytes);
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return undefined;
+    if (error instanceof Fault && UNUSABLE_FILE_FAULTS.has(error.code)) return null;
+    throw error;
+  }
+}
+
+const UNUSABLE_FILE_FAULTS: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUSED', 'TREE_REFUSED']);
+
+/** Returns null for an oversized object or one of another type, so that it cannot abort the scan. */
+async function tryReadObject({ source }: Dependencies, oid: string): Promise<SignedObject | null> {
+  try {
+    return await source.object(oid);
+  } catch (error) {
+    if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_REFUSED')) return null;
+    throw error;
+  }
+}

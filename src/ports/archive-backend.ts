@@ -1,0 +1,41 @@
+// The archive stores of a controller, and the keys that sign and verify their manifests.
+import type { ArchiveStore } from './archive-store.ts';
+import type { BlobRepository } from './blob-repository.ts';
+
+/** A secondary store that receives a copy of each archive. */
+export interface Replica {
+  readonly name: string;
+  readonly store: ArchiveStore;
+}
+
+export interface ArchiveBackend {
+  /** The combined store, which also reads from the restic repository and the replicas. */
+  readonly store: ArchiveStore;
+  /** The store without the fallback to replicas. It may be absent if there are no replicas. */
+  readonly own?: ArchiveStore;
+  /** True if the main store is on another machine, so that it uses no local disk space. */
+  readonly isRemote?: boolean;
+  /** The main store's local directory. Absent for a remote store. */
+  readonly directory?: string;
+  /** Data that is missing from the main store is read from these. */
+  readonly replicas?: readonly Replica[];
+  /** The restic repository, for stacks that choose to store their payloads there. */
+  readonly repository?: BlobRepository | null;
+  /** Returns one line with the controller's public key and the signature. Creates the key on first use. */
+  sign(bytes: Uint8Array): string;
+  /**
+   * Returns the signer's public key. Throws ARCHIVE_UNTRUSTED unless it is the controller's key, a trusted key or one
+   * of `extraKeys`.
+   */
+  check(bytes: Uint8Array, signature: string, extraKeys?: readonly string[]): string;
+  /** Writes a complete .bak file, or a .bkg file for a group. It never overwrites an existing file. */
+  exportTo(id: string, path: string, signal: AbortSignal): Promise<{ readonly sizeBytes: number }>;
+  /** Imports a .bak or .bkg file. Each signature is verified before any blob is stored. */
+  importFrom(
+    path: string,
+    signal: AbortSignal,
+    extraKeys?: readonly string[],
+  ): Promise<{ readonly id: string; readonly archives: readonly string[]; readonly sizeBytes: number }>;
+  /** The age recipients that archived secrets are encrypted to, in addition to the controller. */
+  readonly recipients: readonly string[];
+}

@@ -1,0 +1,49 @@
+// Runs job containers beside a stack. They are found by name and are never part of the desired state.
+// Every call returns only after its work has ended, and throws a Fault on failure.
+import type { Desired, Model } from '../core/state/desired.ts';
+import type { LogLine } from './container-engine.ts';
+import type { JobState } from './hooks.ts';
+
+export interface JobInput {
+  readonly name: string;
+  /** The project's earlier job containers with the same owner and `home` are removed first. */
+  readonly owner: string;
+  /** The parent of this controller's project folders. It tells controllers on the same engine apart. */
+  readonly home: string;
+  readonly desired: Desired;
+  readonly model: Model;
+  /** The service, if any, that supplies the defaults for the null fields below. */
+  readonly service: string | null;
+  readonly image: string | null;
+  /** An empty list clears the image's entrypoint. */
+  readonly entrypoint: readonly string[] | null;
+  readonly command: readonly string[] | null;
+  readonly user: string | null;
+  readonly workingDir: string | null;
+  /** Overrides the service's environment. Secret references are already resolved. */
+  readonly environment: Readonly<Record<string, string>>;
+  /** The networks to join, by their keys in the Compose model. */
+  readonly networks: readonly string[] | null;
+  /** The mounts, in Compose's short syntax. */
+  readonly volumes: readonly string[] | null;
+  /** How long the exited container is kept. With null it is kept until the next job of the same owner. */
+  readonly ttlMs: number | null;
+}
+
+export interface JobRunner {
+  /**
+   * Creates missing networks and volumes as Compose would, and starts the job. Idempotent for the same name. Throws
+   * IMAGE_MISSING.
+   */
+  start(input: JobInput, signal: AbortSignal): Promise<void>;
+  /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */
+  watch(name: string, onLine: (line: LogLine) => void, signal: AbortSignal): Promise<number>;
+  find(name: string, signal: AbortSignal): Promise<JobState>;
+  /** Stops the job, kills it after a few seconds, and returns once it has exited. */
+  kill(name: string, signal: AbortSignal): Promise<void>;
+  /** Succeeds if the container was already removed. */
+  remove(name: string, signal: AbortSignal): Promise<void>;
+  /** Lists the exited jobs of projects below `home` whose `ttlMs` has passed. */
+  expired(home: string, nowMs: number, signal: AbortSignal): Promise<readonly string[]>;
+  close(): void;
+}

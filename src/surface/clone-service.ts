@@ -1,0 +1,306 @@
+// Signs statements in the user's clone with their git signing key, and evaluates them as a controller would.
+import { randomBytes } from 'node:crypto';
+import { Fault } from '../core/fault.ts';
+import { ANCHOR_PATH } from '../core/trust/anchor-hint.ts';
+import { type AuthorisationCode, getTrustHelp } from '../core/trust/authorisation-codes.ts';
+import type { PolicyVersion } from '../core/trust/policy/policy-file.ts';
+import { loadPolicySigners } from '../core/trust/policy/policy-signers.ts';
+import { evaluateRequest } from '../core/trust/request/evaluate-request.ts';
+import type { RequestEvaluation } from '../core/trust/request/request-evaluation.ts';
+import { requestPath } from '../core/trust/request/request-file.ts';
+import { findRequestRules } from '../core/trust/request/request-rules.ts';
+import type { ReasonCode } from '../core/trust/signature/signature-reasons.ts';
+import {
+  formatStatement,
+  type StatementClaims,
+  type StatementType,
+  type StatementVerification,
+  verifyStatement,
+} from '../core/trust/statement.ts';
+import { detectRequestReuse, type RequestReuse } from '../operations/trust/request-reuse.ts';
+import type { Clone, CloneFile, FileChange, SigningConfig } from '../ports/clone.ts';
+import { type CloneAuthority, readTrustAtCommit } from './clone-authority.ts';
+import { listTrustChanges, type TrustChanges } from './clone-trust-changes.ts';
+import { type DeclaredVolumes, readDeclaredVolumes } from './clone-volumes.ts';
+
+export type { Clone, CloneFile, SigningConfig } from '../ports/clone.ts';
+
+const NONCE_BYTES = 16;
+
+export interface Signer {
+  readonly signing: SigningConfig;
+  /** The key's owner in the current policy. Null if the key is not listed or cannot be identified before signing. */
+  readonly principal: string | null;
+}
+
+/** The result of verifying a newly signed statement. Its fields are printed by `-o json`. */
+export interface StatementResult {
+  /** The object ID of the commit or tag. */
+  readonly oid: string;
+  readonly tag: string | null;
+  readonly principal: string | null;
+  /** The reason why the statement does not count, or null if it counts. */
+  readonly lacks: {
+    readonly reason: AuthorisationCode | ReasonCode;
+    readonly detail: string;
+    readonly help: string;
+    /** If set, the approval will count once the requester signs, provided that happens by this time. */
+    readonly untilMs?: number;
+  } | null;
+  /** A note on a valid statement, for example that the same person has already signed. */
+  readonly again?: string;
+}
+
+/** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
+export interface CloneRequestEvaluation extends RequestEvaluation, RequestReuse {
+  readonly bytes: Uint8Array;
+}
+
+export interface StatementInput {
+  readonly type: StatementType;
+  /** The SHA-256 of the request or policy file, in hex. */
+  readonly subject: string;
+  readonly policy: string;
+  readonly expiresMs: number;
+  readonly title: string;
+  readonly body?: string;
+  /** Files to include in the signed commit. */
+  readonly files?: readonly CloneFile[];
+  readonly branch?: string;
+  /** If set, the statement is a tag on the given commit instead of a new commit. */
+  readonly tag?: { readonly name: string; readonly commit: string };
+}
+
+export class CloneService {
+  readonly clone: Clone;
+  readonly #nowMs: () => number;
+  #history: { readonly commit: string; readonly changes: readonly FileChange[] } | null = null;
+
+  constructor(clone: Clone, nowMs: () => number = Date.now) {
+    this.clone = clone;
+    this.#nowMs = nowMs;
+  }
+
+  /** Returns the current time rounded down to a second, the precision of statement dates. */
+  nowMs(): number {
+    return Math.floor(this.#nowMs() / 1000) * 1000;
+  }
+
+  static generateFleetId(): string {
+    return `fleet-${randomBytes(12).toString('hex')}`;
+  }
+
+  static generateSuffix(): string {
+    return randomBytes(2).toString('hex');
+  }
+
+  /** Returns HEAD. Throws CLONE_REFUSED if there is no commit yet, or during a merge, rebase or cherry-pick. */
+  async requireHead(): Promise<{ readonly commit: string; readonly branch: string | null }> {
+    const { commit, branch, isBusy } = await this.clone.head();
+    if (commit === null) throw new Fault('CLONE_REFUSED', 'the repository has no commit yet; create one first');
+    if (isBusy)
+      throw new Fault('CLONE_REFUSED', 'a merge, rebase or cherry-pick is in progress; finish or abort it first');
+    return { commit, branch };
+  }
+
+  /** Reads the anchor and policy at HEAD. Throws CLONE_REFUSED if the hint is missing or no policy matches it. */
+  async readAuthority(): Promise<CloneAuthority> {
+    if (this.clone.isShallow)
+      throw new Fault('CLONE_REFUSED', 'this clone is shallow, so statements may be missing: git fetch --unshallow');
+    const { commit, branch } = await this.requireHead();
+    const changes = await this.clone.listFileCommits(ANCHOR_PATH);
+    const hintChangedBy = changes.length > 1 ? (changes[0] ?? null) : null;
+    return { commit, branch, hintChangedBy, ...(await readTrustAtCommit(this.clone, this.#nowMs(), commit)) };
+  }
+
+  listTrustChanges(): Promise<readonly TrustChanges[]> {
+    return listTrustChanges(this.clone, this.#nowMs());
+  }
+
+  readDeclaredVolumes(commit: string, stack: string): Promise<DeclaredVolumes | null> {
+    return readDeclaredVolumes(this.clone, commit, stack);
+  }
+
+  async identifySigner({ signers }: Pick<CloneAuthority, 'signers'>): Promise<Signer> {
+    const signing = await this.clone.signing();
+    return {
+      signing,
+      principal: signing.fingerprint === null ? null : (signers.principals.get(signing.fingerprint) ?? null),
+    };
+  }
+
+  /** Signs a statement and returns its object ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
+  async signStatement(
+    { hint }: Pick<CloneAuthority, 'hint'>,
+    input: StatementInput,
+  ): Promise<{ readonly oid: string }> {
+    const claims: StatementClaims = {
+      type: input.type,
+      fleet: hint.fleet,
+      ref: hint.ref,
+      environment: hint.environment,
+      subject: input.subject,
+      policy: input.policy,
+      expiresMs: input.expiresMs,
+      nonce: randomBytes(NONCE_BYTES).toString('hex'),
+    };
+    const message = formatStatement({
+      ...claims,
+      title: input.title,
+      ...(input.body === undefined ? {} : { body: input.body }),
+    });
+    if (input.tag !== undefined) return { oid: await this.clone.tag({ ...input.tag, message }) };
+    const { files = [], branch } = input;
+    return {
+      oid: await this.clone.commit({ message, files, sign: true, ...(branch === undefined ? {} : { branch }) }),
+    };
+  }
+
+  /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */
+  async evaluate(authority: CloneAuthority, id: string): Promise<CloneRequestEvaluation | null> {
+    const { commit } = await this.requireHead();
+    const { anchor, policy, signers } = authority;
+    const file = await this.clone.file(commit, requestPath(id));
+    if (file === null) return null;
+    const now = new Date(this.#nowMs());
+    const objects = await this.clone.statements(commit);
+    const readings = await Promise.all(
+      objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs)),
+    );
+    if (this.#history?.commit !== commit)
+      this.#history = { commit, changes: await this.clone.history(commit, 'requests') };
+    const echoes = await detectRequestReuse(this.clone, this.#history.changes, {
+      commit,
+      id,
+      bytes: file.bytes,
+      statements: objects,
+    });
+    const evaluation = evaluateRequest({
+      path: file.path,
+      bytes: file.bytes,
+      tip: {
+        tip: commit,
+        descendsFromGenesis: await this.clone.descends(commit, anchor.genesis),
+        // Only the controller knows which commits were accepted and which requests were claimed.
+        descendsFromAccepted: true,
+        isRegularBlob: true,
+      },
+      statements: readings.map((reading, index) => ({
+        reading,
+        firstSeenMs: estimateFirstSeen(reading, now.getTime(), index),
+        isAfterBeginning: true,
+      })),
+      policy,
+      anchor,
+      spent: {
+        ids: new Set(),
+        subjects: new Set(),
+        nonces: new Set(),
+        sinceMs: 0,
+      },
+      duplicates: echoes.twins,
+      nowMs: now.getTime(),
+    });
+    return { ...evaluation, ...echoes, bytes: file.bytes };
+  }
+
+  /**
+   * Checks whether a signature on the next policy version counts. The signer must be an admin of the current or the
+   * next version, with a key listed in that same version.
+   */
+  async verifyPolicySignature(
+    { signers, anchor, policy }: CloneAuthority,
+    next: PolicyVersion,
+    oid: string,
+  ): Promise<Omit<StatementResult, 'tag'>> {
+    const object = await this.clone.object(oid);
+    if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
+    const now = new Date(this.#nowMs());
+    let lacks: StatementResult['lacks'] = null;
+    let principal: string | null = null;
+    for (const admins of [
+      { members: policy.policy.admins.members, signers, isInEffect: true },
+      {
+        members: next.policy.admins.members,
+        signers: await loadPolicySigners(next, anchor.revoked),
+        isInEffect: false,
+      },
+    ]) {
+      const reading = await verifyStatement(object, admins.signers, now, anchor.clockSkewMs);
+      if (reading.kind === 'statement') {
+        principal = reading.statement.principal;
+        if (admins.members.includes(principal))
+          return admins.isInEffect
+            ? { oid, principal, lacks: null }
+            : {
+                oid,
+                principal,
+                lacks: null,
+                again: `it counts only for the admins of version ${next.version}; the admins of version ${policy.version} decide whether that takes effect`,
+              };
+        lacks = {
+          reason: 'signer-unnamed',
+          detail: principal,
+          help: `${principal} is not an admin; only admins can sign policies.`,
+        };
+      } else if (lacks === null && reading.kind === 'refused')
+        lacks = { reason: reading.reason, detail: reading.detail, help: getTrustHelp(reading.reason) };
+    }
+    return {
+      oid,
+      principal,
+      lacks: lacks ?? { reason: 'trailer-missing', detail: '', help: getTrustHelp('trailer-missing') },
+    };
+  }
+
+  /** Checks whether a statement about a request counts, and returns the reason if it does not. */
+  async verifyRequestStatement(
+    authority: CloneAuthority,
+    type: StatementType,
+    oid: string,
+    evaluation: RequestEvaluation,
+  ): Promise<Omit<StatementResult, 'tag'>> {
+    const object = await this.clone.object(oid);
+    if (object === null) throw new Fault('CLONE_REFUSED', `cannot read the newly signed object ${oid}`);
+    const now = new Date(this.#nowMs());
+    const reading = await verifyStatement(object, authority.signers, now, authority.anchor.clockSkewMs);
+    const principal = reading.kind === 'statement' ? reading.statement.principal : null;
+    const refuse = (reason: AuthorisationCode | ReasonCode, detail: string): Omit<StatementResult, 'tag'> => ({
+      oid,
+      principal,
+      lacks: { reason, detail, help: getTrustHelp(reason) },
+    });
+    if (reading.kind !== 'statement')
+      return reading.kind === 'refused' ? refuse(reading.reason, reading.detail) : refuse('trailer-missing', '');
+    const ignored = evaluation.ignored.find((entry) => entry.oid === oid);
+    if (ignored?.reason === 'nobody-asks' && evaluation.request !== null) {
+      // The evaluation skips the other checks of an approval until the requester has signed. Run them here, so that an
+      // approval that can never count is not reported as pending.
+      const { datedMs, expiresMs } = reading.statement;
+      const { approvers, maxLifetimeMs } = findRequestRules(
+        evaluation.request,
+        authority.policy,
+        authority.anchor.maxLifetimeMs,
+      );
+      if (!approvers.includes(reading.statement.principal)) return refuse('not-an-approver', '');
+      if (expiresMs - datedMs > maxLifetimeMs) return refuse('statement-lifetime', '');
+      const result = refuse('nobody-asks', '');
+      return { ...result, lacks: result.lacks && { ...result.lacks, untilMs: datedMs + authority.anchor.clockSkewMs } };
+    }
+    if (ignored?.reason === 'same-person') return { oid, principal, lacks: null, again: getTrustHelp('same-person') };
+    if (ignored) return refuse(ignored.reason, ignored.detail);
+    const counts =
+      type === 'request'
+        ? evaluation.requester?.oid === oid && evaluation.state !== 'refused'
+        : type === 'approve'
+          ? evaluation.approvals.some((entry) => entry.oid === oid)
+          : evaluation.state !== 'refused' || evaluation.reason === 'request-copied';
+    return counts ? { oid, principal, lacks: null } : refuse(evaluation.reason, evaluation.detail);
+  }
+}
+
+/** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
+function estimateFirstSeen(reading: StatementVerification, nowMs: number, index: number): number {
+  const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
+  return datedMs - index / 1_000;
+}

@@ -1,0 +1,398 @@
+// Tests how the controller manages stacks that a request created and git does not declare.
+import { afterEach, describe, expect, it } from 'vitest';
+import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { Controller } from '../../src/controller/controller.ts';
+import type { Purge } from '../../src/core/spec/kinds/request.ts';
+import { getSyntheticCommit } from '../../src/operations/archive/synthetic-commit.ts';
+import { backup } from '../../src/operations/backup/backup.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import { leaseName } from '../../src/operations/leases.ts';
+import { holdUnrestoredStacks } from '../../src/operations/requests/pending-restores.ts';
+import { planPurge, purge } from '../../src/operations/requests/purge.ts';
+import { runClone } from '../../src/operations/restore/clone/clone.ts';
+import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
+import { getGeneration } from '../../src/operations/restore/data-generations.ts';
+import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../../src/operations/restore/restore.ts';
+import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
+import type { Store } from '../../src/ports/store.ts';
+import { App } from '../../src/surface.ts';
+import { never, RestoreWorld } from '../sim/restore-world.ts';
+
+const COMPOSE =
+  'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n';
+const FILES = {
+  'stacks/shop/compose.yaml': COMPOSE,
+  'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\n',
+};
+const CONTAINER = 'shop2-web-1';
+const purgeOf = (stack: string): Purge => ({
+  apiVersion: 'windlass/v1',
+  kind: 'Purge',
+  stack,
+  volumes: 'all',
+  reason: 'no longer needed',
+  expires: '2030-01-01T00:00:00Z',
+});
+
+describe('a stack created by a request', () => {
+  const cleanups: (() => unknown)[] = [];
+  afterEach(async () => {
+    for (const end of cleanups.splice(0).reverse()) await end();
+  });
+
+  async function cloned(): Promise<RestoreWorld> {
+    const world = new RestoreWorld();
+    cleanups.push(() => world.dispose());
+    world.sim.source.push(FILES);
+    await world.sim.apply();
+    const archive = await world.archive('shop', { volumes: { data: 'old' } });
+    const request = { kind: 'Clone' as const, stack: 'shop', target: 'shop2', archive };
+    const result = await world.sim.run(planClone(world.ctx, request, never));
+    if (result.kind === 'wait') throw new Error(result.why);
+    const options = { signal: never, backup: world.backup, id: 'q1', backUpSource: async () => archive };
+    await world.sim.run(runClone(world.ctx, result.plan, options));
+    return world;
+  }
+  async function startController(
+    world: RestoreWorld,
+    change: Partial<Dependencies> = {},
+    intervalMs = 1e9,
+  ): Promise<string[]> {
+    const log: string[] = [];
+    const deps = { ...world.sim.deps, ...change };
+    const controller = new Controller({ deps, pollMs: 1_000, intervalMs, log: (line) => log.push(line) });
+    cleanups.push(() => world.sim.run(controller.stop()));
+    await world.sim.run(controller.start());
+    return log;
+  }
+  const until = async (world: RestoreWorld, holds: () => boolean, steps = 60): Promise<void> => {
+    for (let tries = 0; tries < steps && !holds(); tries++) await world.sim.run(world.sim.clock.sleep(500));
+    expect(holds()).toBe(true);
+  };
+  const stateOf = (world: RestoreWorld) => world.sim.world.container(CONTAINER).state;
+  const condition = (world: RestoreWorld, type: string, stack = 'shop2') => {
+    const found = world.sim.deps.store.conditions(stack).find((candidate) => candidate.type === type);
+    return `${found?.status} ${found?.reason}`;
+  };
+  const backupRun = (world: RestoreWorld, stack: string) =>
+    world.sim.deps.store.runs({ stack }).find((run) => run.operation === 'backup')?.outcome;
+
+  /** Starts a backup as another process, which hangs while the service is quiesced. */
+  async function hungBackup(world: RestoreWorld, stack: string): Promise<void> {
+    const store: Store = openStore({ directory: world.sim.dir });
+    cleanups.push(() => store.close());
+    const { deps } = world.sim;
+    const reading = Promise.withResolvers<void>();
+    const payloads: Dependencies['payloads'] = {
+      ...world.payloads(),
+      read: () => {
+        reading.resolve();
+        return {
+          stream: (async function* () {
+            yield await new Promise<Uint8Array>(() => {});
+          })(),
+          done: new Promise(() => {}),
+        };
+      },
+    };
+    const other: Dependencies = { ...deps, store, payloads, settings: { ...deps.settings, owner: 'other' } };
+    void backup(new OperationContext(other), stack, { signal: never }).catch(() => {});
+    await world.sim.run(reading.promise);
+    // Extend the lease, because its heartbeat runs in real time and the simulated clock is faster.
+    expect(store.renew(leaseName(stack), 'other', 1e9, world.sim.clock.nowMs())).toBe(true);
+  }
+
+  it('is healed after its container is stopped manually', async () => {
+    const world = await cloned();
+    await startController(world);
+    expect(condition(world, 'Ready')).toBe('True Succeeded');
+    world.sim.world.stop(CONTAINER);
+    await until(world, () => stateOf(world) === 'running' && condition(world, 'Ready') === 'True Succeeded');
+    expect(condition(world, 'Drifted')).toBe('False DriftHealed');
+    expect(world.readMount(CONTAINER, '/data')).toBe('old');
+    expect(condition(world, 'Ready')).toBe('True Succeeded');
+  });
+
+  it.each([{ isolated: true }, { enclosed: [] }])(
+    'is not healed if it belongs to a first boot or a drill: %o',
+    async (kind) => {
+      const world = await cloned();
+      const { store } = world.sim.deps;
+      const { revision } = store.applied('shop2')!;
+      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
+      const log = await startController(world);
+      world.sim.world.stop(CONTAINER);
+      for (let steps = 0; steps < 20; steps++) await world.sim.run(world.sim.clock.sleep(500));
+      expect([stateOf(world), log.filter((line) => line.includes('shop2'))]).toEqual(['exited', []]);
+    },
+  );
+
+  it('is reconciled at startup and on the interval, without engine events', async () => {
+    const world = await cloned();
+    world.sim.world.stop(CONTAINER);
+    const mute = (signal: AbortSignal) =>
+      (async function* () {
+        yield* [];
+        await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+      })();
+    const runtime = Object.assign(Object.create(world.sim.deps.engine), { events: mute });
+    await startController(world, { engine: runtime }, 5_000);
+    await until(world, () => stateOf(world) === 'running');
+    world.sim.world.stop(CONTAINER);
+    await until(world, () => stateOf(world) === 'running');
+  });
+
+  it('stays stopped and reports Stopped under a stop hold', async () => {
+    const world = await cloned();
+    world.sim.deps.store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    await startController(world);
+    world.sim.world.stop(CONTAINER);
+    await until(world, () => condition(world, 'Ready') === 'False Stopped');
+    await world.sim.run(world.sim.clock.sleep(20_000));
+    expect(stateOf(world)).toBe('exited');
+  });
+
+  it.each(['shop2', 'shop'])(
+    'restarts %s and marks its backup as interrupted if the backup process crashes',
+    async (stack) => {
+      const world = await cloned();
+      const crashed = new Set<string>();
+      const settings = { ...world.sim.deps.settings, hasEnded: (owner: string) => crashed.has(owner) };
+      await startController(world, { settings });
+      await hungBackup(world, stack);
+      const state = () => world.sim.world.container(`${stack}-web-1`).state;
+      expect(state()).toBe('exited');
+      await world.sim.run(world.sim.clock.sleep(3_000));
+      expect([state(), backupRun(world, stack)]).toEqual(['exited', 'running']);
+      crashed.add('other');
+      await until(world, () => state() === 'running' && backupRun(world, stack) === 'interrupted');
+      await until(world, () => condition(world, 'Ready', stack) === 'True Succeeded');
+    },
+  );
+
+  it('is restarted after a crashed backup even while it is held', async () => {
+    const world = await cloned();
+    world.sim.deps.store.putHold('shop', { kind: 'held', reason: 'by hand', sinceMs: 0, untilMs: 0, service: '' });
+    const crashed = new Set<string>();
+    const settings = { ...world.sim.deps.settings, hasEnded: (owner: string) => crashed.has(owner) };
+    await startController(world, { settings });
+    await hungBackup(world, 'shop');
+    crashed.add('other');
+    await until(world, () => world.sim.world.container('shop-web-1').state === 'running');
+    expect(condition(world, 'Ready', 'shop')).toBe('False Held');
+  });
+
+  it('is not Ready if its archive is unreadable, and blocks no other stack', async () => {
+    const world = await cloned();
+    world.restart();
+    const { archives } = world.sim.deps;
+    const readBlob = async function* (): AsyncGenerator<Uint8Array> {
+      yield* [];
+      throw new Error('the disk is gone');
+    };
+    const store = Object.assign(Object.create(world.archives), { readBlob });
+    const log = await startController(world, { archives: { ...archives!, store } });
+    await until(world, () => /^False/.test(condition(world, 'Ready')));
+    await world.sim.run(world.sim.clock.sleep(10_000));
+    expect(condition(world, 'Ready', 'shop')).toBe('True Succeeded');
+    expect(log.length).toBeLessThan(20);
+  });
+
+  it('is held once git declares it, until a later commit releases it permanently', async () => {
+    const world = await cloned();
+    await startController(world);
+    const shown = () => new App(world.sim.deps).status().find(({ name }) => name === 'shop2')?.holds;
+    const push = (image: string) => world.sim.source.push({ ...FILES, 'stacks/shop2/compose.yaml': image });
+    const first = COMPOSE.replace('busybox:1', 'web:1');
+    expect(shown()).toEqual([]);
+    push(first);
+    await until(world, () => condition(world, 'Ready') === 'False Held');
+    expect(shown()).toMatchObject([
+      {
+        kind: 'held',
+        reason: expect.stringMatching(/archive [0-9a-f]{12}.*`windlass resume shop2`/),
+      },
+    ]);
+    const image = () => world.sim.world.container(CONTAINER).spec.image;
+    world.sim.source.push({ ...FILES, 'stacks/shop2/compose.yaml': first, 'README.md': 'not to it' });
+    await world.sim.run(world.sim.clock.sleep(5_000));
+    expect([image(), shown()?.length]).toEqual(['windlass-test/busybox:1', 1]);
+    push(COMPOSE.replace('busybox:1', 'web:2'));
+    await until(world, () => image() === 'windlass-test/web:2');
+    push(first);
+    await until(world, () => image() === 'windlass-test/web:1' && /^True/.test(condition(world, 'Ready')));
+    expect(world.readMount(CONTAINER, '/data')).toBe('old');
+    expect(shown()).toEqual([]);
+  });
+
+  const purged = async (world: RestoreWorld) => {
+    const { deps, observer: look } = world.ctx;
+    const facts = await world.sim.run(planPurge(deps, look, purgeOf('shop2'), never));
+    return facts.kind === 'wait' ? facts.why : await world.sim.run(purge(deps, facts.plan, never));
+  };
+  const names = (world: RestoreWorld) => new App(world.sim.deps).status().map(({ name }) => name);
+
+  it('can be pruned by name and then purged, leaving no state', async () => {
+    const world = await cloned();
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    const app = new App(world.sim.deps);
+    const { prunePlan: gone, byRequest } = await app.previewPrune();
+    expect([gone.removable, gone.kept.map(({ stack }) => stack), byRequest]).toEqual([[], ['shop2'], ['shop2']]);
+    expect((await world.sim.run(app.plan())).byRequest).toEqual(['shop2']);
+    expect(await purged(world)).toMatch(/shop2-web-1.*`windlass prune shop2`/);
+    await expect(app.previewPrune(['shop'])).rejects.toMatchObject({ code: 'USAGE' });
+    await expect(app.previewPrune(['shop3'])).rejects.toMatchObject({ code: 'NOT_FOUND' });
+
+    const { digest } = (await app.previewPrune(['shop2'])).prunePlan;
+    await expect(world.sim.run(app.prune(digest, never, never))).rejects.toMatchObject({ code: 'PLAN_STALE' });
+    const { removed, failures } = await world.sim.run(app.prune(digest, never, never, ['shop2']));
+    expect([removed.map(({ stack }) => stack), failures]).toEqual([['shop2'], new Map()]);
+    const { store } = world.sim.deps;
+    expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
+    expect(world.sim.world.container('shop-web-1').state).toBe('running');
+    const volumes = () => [...world.sim.world.engine.volumes.keys()].filter((name) => name.startsWith('shop2'));
+    expect(volumes()).toHaveLength(1);
+    expect(getGeneration(store, 'shop2')).not.toBeNull();
+    await purged(world);
+    expect([volumes(), getGeneration(store, 'shop2'), names(world)]).toEqual([[], null, ['shop']]);
+  });
+
+  it.each([{ isolated: true }, { enclosed: [] }])(
+    'cannot be pruned if it belongs to a first boot or a drill: %o',
+    async (kind) => {
+      const world = await cloned();
+      const { store } = world.sim.deps;
+      const { revision } = store.applied('shop2')!;
+      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
+      await expect(new App(world.sim.deps).previewPrune(['shop2'])).rejects.toMatchObject({ code: 'LOCK_HELD' });
+    },
+  );
+
+  it('loses its stored state after a purge and is not redeployed empty', async () => {
+    const world = await cloned();
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    const { store, engine: runtime } = world.sim.deps;
+    store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    await world.sim.run(runtime.down('shop2', never));
+    await purged(world);
+    expect([names(world), store.holds('shop2'), getGeneration(store, 'shop2')]).toEqual([['shop'], [], null]);
+    await startController(world);
+    await world.sim.run(world.sim.clock.sleep(5_000));
+    expect(names(world).filter((name) => !name.startsWith('@'))).toEqual(['shop']);
+    expect([...world.sim.world.engine.volumes.keys()]).toEqual(['shop_data']);
+  });
+
+  it('whose restore failed is held while git declares it, and hidden otherwise', async () => {
+    const world = await cloned();
+    const { deps } = world.sim;
+    world.sim.source.push({ ...FILES, 'stacks/late/compose.yaml': COMPOSE });
+    holdUnrestoredStacks(deps, 'q9', ['ghost', 'late']);
+    deps.store.putHold('mine', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+    await startController(world);
+    await until(world, () => condition(world, 'Ready', 'late') === 'False Held');
+    const shown = () => names(world).filter((name) => !name.startsWith('@'));
+    expect(shown()).toEqual(['late', 'mine', 'shop', 'shop2']);
+    world.sim.source.push({ 'stacks/late/compose.yaml': null });
+    await until(world, () => !shown().includes('late'));
+    world.sim.source.push({ 'stacks/late/compose.yaml': COMPOSE });
+    await until(world, () => condition(world, 'Ready', 'late') === 'False Held');
+    expect(deps.store.applied('late')).toBe(null);
+  });
+
+  it('is rendered from its deployed revision', async () => {
+    const world = await cloned();
+    expect(await world.sim.run(new App(world.sim.deps).render('shop2'))).toMatchObject({
+      name: 'shop2',
+      services: { web: { image: 'windlass-test/busybox:1' } },
+    });
+  });
+
+  it('is compared with its synthetic commit instead of git', async () => {
+    const world = await cloned();
+    const app = new App(world.sim.deps);
+    const diff = async () => {
+      const evaluated = await world.sim.run(app.diff('shop2'));
+      return evaluated.kind === 'judged' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
+    };
+    expect(await diff()).toEqual([]);
+    world.sim.world.stop(CONTAINER);
+    expect(await diff()).toHaveLength(1);
+    await expect(app.plan(['shop2'])).rejects.toThrow(/shop2.*request/);
+    await expect(app.diff('shop3')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+});
+
+describe('a stack that was restored', () => {
+  it('keeps its restored folders after its volumes are purged', async () => {
+    const world = new RestoreWorld();
+    try {
+      const { deps } = world.sim;
+      const files = {
+        ...FILES,
+        'stacks/shop/compose.yaml': COMPOSE.replace('"data:/data"', '"data:/data", "./conf:/conf"'),
+      };
+      const push = async (next: Record<string, string | null>) => {
+        world.sim.source.push(next);
+        await world.sim.run(acceptRevision(deps, await deps.source.fetch()));
+      };
+      await push(files);
+      await world.sim.apply();
+      const archive = await world.archive('shop', {
+        volumes: { data: 'old' },
+        folders: { 'stacks/shop/conf': 'old conf' },
+      });
+      const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
+      if (result.kind === 'wait') throw new Error(result.why);
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
+      const { folders } = getGeneration(deps.store, 'shop')!;
+      expect(Object.keys(folders)).toHaveLength(1);
+      await push({ 'stacks/shop': null });
+      const app = new App(deps);
+      const { prunePlan: gone } = await app.previewPrune(['shop']);
+      await world.sim.run(app.prune(gone.digest, never, never, ['shop']));
+      const facts = await world.sim.run(planPurge(deps, world.ctx.observer, purgeOf('shop'), never));
+      if (facts.kind === 'wait') throw new Error(facts.why);
+      await world.sim.run(purge(deps, facts.plan, never));
+      expect([...world.sim.world.engine.volumes.keys()]).toEqual([]);
+      expect(getGeneration(deps.store, 'shop')).toEqual({ volumes: {}, folders });
+    } finally {
+      world.dispose();
+    }
+  });
+
+  it.each(['apply', 'take'] as const)('is released permanently by a new commit, through %s', async (how) => {
+    const world = new RestoreWorld();
+    try {
+      const declare = (image: string) =>
+        world.sim.source.push({ ...FILES, 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', image) });
+      declare('busybox:1');
+      await world.sim.apply();
+      const archive = await world.archive('shop', { volumes: { data: 'old' } });
+      declare('web:1');
+      await world.sim.apply();
+      const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
+      if (result.kind === 'wait') throw new Error(result.why);
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
+      const app = new App(world.sim.deps);
+      const seen = async () => {
+        const view = await world.sim.run(app.plan());
+        const taken =
+          how === 'take' ? app.acceptWithoutDeploy(view) : app.apply(view, { prune: false, trigger: 'test' });
+        await world.sim.run(taken as Promise<unknown>);
+        return [world.sim.world.container('shop-web-1').spec.image, world.sim.deps.store.holds('shop').length];
+      };
+      // The declaration has not changed since the restore.
+      expect(await seen()).toEqual(['windlass-test/busybox:1', 1]);
+      declare('web:2');
+      const runs = (image: string) => `windlass-test/${how === 'apply' ? image : 'busybox:1'}`;
+      expect(await seen()).toEqual([runs('web:2'), 0]);
+      declare('web:1');
+      expect(await seen()).toEqual([runs('web:1'), 0]);
+      expect((await world.sim.run(app.plan())).held).toEqual(new Map());
+    } finally {
+      world.dispose();
+    }
+  });
+});

@@ -1,0 +1,203 @@
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { listMountSources } from '../../../src/core/render/mounts/mount-sources.ts';
+import { storedOverlay } from '../../../src/operations/overlay/setting.ts';
+import { memoryFolder } from '../../sim/memory-folder.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+let sim: SimEnvironment;
+let disk: string;
+let overlay: string;
+
+const inOverlay = (path: string): string => join(overlay, 'stacks/shop', path);
+const inState = (path: string): string => join(sim.dir, 'stacks/shop/tree/stacks/shop', path);
+const read = (path: string): string => readFileSync(inOverlay(path), 'utf8');
+const compose = (...volumes: string[]): string =>
+  JSON.stringify({ services: { web: { image: 'windlass-test/busybox:1', volumes } } });
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+}
+
+function push(files: Record<string, string | null>): void {
+  sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`stacks/shop/${path}`, text])));
+}
+
+/** The stack's mount sources, or the code with which it is refused. */
+async function sources(): Promise<readonly string[] | string | undefined> {
+  const [stack] = await sim.evaluate();
+  if (stack?.kind === 'judged') return listMountSources(await stack.resolved.modelText()).map(({ path }) => path);
+  return stack?.kind === 'refused' ? stack.fault.code : stack?.diagnostics[0]?.code;
+}
+
+async function converge(): Promise<void> {
+  expect((await sim.apply())?.failures).toEqual(new Map());
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
+}
+
+beforeEach(() => {
+  disk = mkdtempSync(join(memoryFolder(), 'wlt-overlay-'));
+  overlay = join(disk, 'checkout');
+  write(join(overlay, 'README'), '');
+  sim = new SimEnvironment();
+  sim.useOverlay(overlay);
+});
+afterEach(() => {
+  sim.dispose();
+  rmSync(disk, { recursive: true });
+});
+
+describe('an untracked mount source', () => {
+  it.each(['./data', '../media', '../../../beside', './a&b'])('%s is used in place', async (path) => {
+    write(inOverlay(`${path}/db`), 'rows');
+    push({ 'compose.yaml': compose(`${path}:/data`), 'data/.gitkeep': '' });
+    await converge();
+    expect(await sources()).toEqual([inOverlay(path)]);
+    expect(existsSync(inOverlay('data/.gitkeep'))).toBe(false);
+    expect(storedOverlay(sim.deps.store)).toBe(overlay);
+  });
+
+  it('may be a link, but not a dangling one', async () => {
+    mkdirSync(inOverlay(''), { recursive: true });
+    symlinkSync(join(disk, 'other'), inOverlay('data'));
+    push({ 'compose.yaml': compose('./data/db:/data') });
+    expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+    write(join(disk, 'other/db/rows'), 'rows');
+    expect(await sources()).toEqual([inOverlay('data/db')]);
+  });
+
+  it('is refused when it appears in the overlay after the service wrote to the state directory', async () => {
+    push({ 'compose.yaml': compose('./data:/data') });
+    await converge();
+    write(inState('data/db'), 'live');
+    mkdirSync(inOverlay('data'), { recursive: true });
+    expect(await sources()).toEqual([inState('data')]);
+    write(inOverlay('data/db'), 'old');
+    expect(await sources()).toBe('OVERLAY_CONFLICT');
+  });
+
+  it('redeploys its service when it is an edited secret file', async () => {
+    write(inOverlay('token'), 'first-token');
+    push({
+      'compose.yaml':
+        'services: { web: { image: "windlass-test/busybox:1", secrets: [token] } }\nsecrets: { token: { file: ./token } }',
+    });
+    await converge();
+    write(inOverlay('token'), 'first-token');
+    expect(await sim.apply()).toBeNull();
+    write(inOverlay('token'), 'second-token');
+    expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [{ repair: 'recreate' }] } }]);
+    await converge();
+    expect(sim.hidden).toContain('second-token');
+  });
+});
+
+describe('data that is deployed from the overlay', () => {
+  beforeEach(async () => {
+    write(inOverlay('data/db'), 'rows');
+    push({ 'compose.yaml': compose('./data:/data') });
+    await converge();
+  });
+
+  it.each([
+    ['the overlay', () => overlay],
+    ['its folder', () => inOverlay('data')],
+  ])('is refused while %s is missing or unmounted', async (_name, path) => {
+    renameSync(path(), join(disk, 'away'));
+    expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+    mkdirSync(path());
+    expect(await sources()).toBe('OVERLAY_UNAVAILABLE');
+    renameSync(join(disk, 'away'), path());
+    expect(await sources()).toEqual([inOverlay('data')]);
+  });
+
+  it('follows another overlay setting only after it was moved', async () => {
+    sim.useOverlay(null);
+    expect(await sources()).toBe('OVERLAY_CONFLICT');
+    renameSync(overlay, join(disk, 'moved'));
+    overlay = join(disk, 'moved');
+    sim.useOverlay(overlay);
+    await converge();
+    expect(await sources()).toEqual([inOverlay('data')]);
+  });
+
+  it('stays in place when git starts to track a file in it', async () => {
+    push({ 'data/seed': 'seed' });
+    await converge();
+    expect([await sources(), read('data/seed'), read('data/db')]).toEqual([[inOverlay('data')], 'seed', 'rows']);
+  });
+
+  it('is not overwritten by a committed file of the same name', async () => {
+    push({ 'data/db': 'empty' });
+    expect(await sources()).toBe('FILE_IN_THE_WAY');
+  });
+
+  it('is not left behind when the stack moves in git', async () => {
+    sim.source.push({ 'stacks/shop/compose.yaml': null, 'shop/compose.yaml': compose('./data:/data') });
+    expect(await sources()).toBe('DATA_LEFT_BEHIND');
+  });
+
+  it('is not mounted by an isolated copy', async () => {
+    Object.assign(sim.source, { variant: () => ({ isolated: true }) });
+    sim.crash();
+    expect(await sources()).toEqual([inState('data')]);
+  });
+});
+
+describe('a tracked mount source', () => {
+  it('comes from git when it is read-only and holds no untracked file', async () => {
+    write(inOverlay('config/app.yml'), 'uncommitted');
+    push({ 'compose.yaml': compose('./config:/config:ro'), 'config/app.yml': '1' });
+    await converge();
+    write(inOverlay('config/.app.yml.swp'), '');
+    expect(await sources()).toEqual([inState('config')]);
+  });
+
+  it('keeps a rewritten placeholder and its mode', async () => {
+    write(inOverlay('acme.json'), 'certificates');
+    chmodSync(inOverlay('acme.json'), 0o600);
+    push({ 'compose.yaml': compose('./acme.json:/acme.json'), 'acme.json': '{}' });
+    await converge();
+    expect(await sources()).toEqual([inOverlay('acme.json')]);
+    push({ 'acme.json': '[]' });
+    expect(await sources()).toBe('FILE_IN_THE_WAY');
+    push({ 'acme.json': null });
+    await converge();
+    expect([read('acme.json'), statSync(inOverlay('acme.json')).mode & 0o777]).toEqual(['certificates', 0o600]);
+  });
+
+  it.each(['rw', 'ro'])('follows git in a mixed %s folder', async (mode) => {
+    const tracked = { 'config/app.yml': '1', 'config/old.yml': 'old' };
+    for (const [path, text] of Object.entries({ ...tracked, 'config/key': 'key' })) write(inOverlay(path), text);
+    push({ 'compose.yaml': compose(`./config:/config:${mode}`), ...tracked });
+    await converge();
+    push({ 'config/app.yml': '2', 'config/old.yml': null });
+    await converge();
+    expect([read('config/app.yml'), existsSync(inOverlay('config/old.yml'))]).toEqual(['2', false]);
+    push({ 'compose.yaml': compose() });
+    await converge();
+    expect([read('config/app.yml'), read('config/key')]).toEqual(['2', 'key']);
+  });
+
+  it('is brought up to date when the checkout is behind', async () => {
+    write(inOverlay('config/app.yml'), '1');
+    write(inOverlay('config/db'), 'rows');
+    push({ 'compose.yaml': compose('./config:/config'), 'config/app.yml': '1' });
+    push({ 'config/app.yml': '2' });
+    await converge();
+    expect(read('config/app.yml')).toBe('2');
+  });
+});

@@ -1,0 +1,869 @@
+// Tests clones and moves on the simulator, including failures and crashes.
+import { afterEach, describe, expect, it } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import type { Move } from '../../../src/core/spec/kinds/request.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import type { Dependencies } from '../../../src/operations/dependencies.ts';
+import { listOrphanedVolumes } from '../../../src/operations/lifecycle/uninstall.ts';
+import { selectActiveHold } from '../../../src/operations/reconcile/active-holds.ts';
+import {
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  getOperationStack,
+  listOperationLeases,
+  planRequestOperation,
+} from '../../../src/operations/requests/request-operation.ts';
+import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
+import { runClone } from '../../../src/operations/restore/clone/clone.ts';
+import { type CloneOptions, getCloneRecord } from '../../../src/operations/restore/clone/clone-record.ts';
+import {
+  type ClonePlan,
+  type CloneRequest,
+  computeCloneDigest,
+  planClone,
+} from '../../../src/operations/restore/clone/plan-clone.ts';
+import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
+import { restore } from '../../../src/operations/restore/restore.ts';
+import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
+import { App } from '../../../src/surface.ts';
+import { pluggedApp } from '../../sim/plugged-app.ts';
+import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
+
+const COMPOSE = `services:
+  web:
+    image: windlass-test/busybox:1
+    environment: { PASSWORD: $PASSWORD }
+    volumes: [data:/data]
+volumes: { data: {} }
+`;
+const HOOKS = `hooks:
+  pre_clone: [{ job: say }]
+  post_clone: [{ job: say }]
+  pre_move: [{ job: say }]
+  post_move: [{ job: say }]
+`;
+const STACK = `apiVersion: windlass/v1
+kind: Stack
+vars: { PASSWORD: "@secret(20,hex)!" }
+`;
+const FILES = {
+  'stacks/shop/compose.yaml': COMPOSE,
+  'stacks/shop/stack.yaml': STACK + HOOKS,
+  'stacks/shop/say.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n',
+};
+
+/** The crash tests use every nth mutating call. */
+const STRIDE = 7;
+const worlds: RestoreWorld[] = [];
+afterEach(() => {
+  for (const world of worlds.splice(0)) world.dispose();
+});
+
+async function deployShop(files: Record<string, string> = FILES) {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  world.secrets.set('stack/shop PASSWORD', 'its secret');
+  world.sim.source.push(files);
+  const first = await world.sim.apply();
+  expect([...first!.failures.values()].map(String)).toEqual([]);
+  world.data.set('shop_data', 'live data');
+  return world;
+}
+
+const archiveOf = async (world: RestoreWorld, data = 'old data') => {
+  const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+  const { vars, hooks } = snapshot.fleet.stacks.get('shop')!;
+  const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars, hooks };
+  return world.archive('shop', { volumes: { data }, secrets: { PASSWORD: 'its secret' }, change: { spec } });
+};
+const tryPlan = (world: RestoreWorld, request: Partial<CloneRequest>) =>
+  world.sim.run(planClone(world.ctx, { kind: 'Clone', stack: 'shop', target: 'shop2', ...request }, never));
+const planned = async (world: RestoreWorld, request: Partial<CloneRequest> = {}): Promise<ClonePlan> => {
+  const result = await tryPlan(world, request);
+  if (result.kind === 'wait') throw new Error(result.why);
+  return result.plan;
+};
+const backups: string[] = [];
+const run = (world: RestoreWorld, plan: ClonePlan, more: Partial<CloneOptions> = {}) =>
+  world.sim.run(
+    runClone(world.ctx, plan, {
+      signal: never,
+      backup: world.backup,
+      id: 'q1',
+      backUpSource: async (stack) => {
+        backups.push(stack);
+        return archiveOf(world, world.data.get('shop_data'));
+      },
+      ...more,
+    }),
+  );
+/** Crashes a clone at the given call, then resumes it in a new process. */
+async function crashAndResume(
+  call: number,
+  files: Record<string, string> = FILES,
+  request: Partial<CloneRequest> = {},
+): Promise<RestoreWorld> {
+  const world = await deployShop(files);
+  const plan = await planned(world, request);
+  const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
+  world.restart(crashing);
+  backups.length = 0;
+  await run(world, plan).catch(() => {});
+  world.restart();
+  await run(world, plan).catch((error) => {
+    throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
+  });
+  expect(backups, `at ${call}`).toEqual(['shop']);
+  return world;
+}
+/** Takes a real backup, as a request does. */
+const realBackup = (world: RestoreWorld) => async (stack: string, move?: string) =>
+  (await backup(world.ctx, stack, { signal: never, ...(move === undefined ? {} : { move }) })).archive;
+const getSourceState = (world: RestoreWorld): string =>
+  world.sim.world.containersOf('shop').find(({ name }) => name === 'shop-web-1')?.state ?? 'gone';
+/** Lists the remaining quiesce and move records. */
+const listQuiesceKeys = (world: RestoreWorld): readonly string[] =>
+  ['quiesced/', 'moving/'].flatMap((prefix) => [...world.sim.deps.store.values(prefix).keys()]);
+const listPhases = (world: RestoreWorld) => getCloneRecord(world.sim.deps, 'q1')?.phases;
+
+describe('a clone', () => {
+  it('from an archive runs alongside the original with its own secrets', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, { archive: await archiveOf(world) });
+    expect(plan.lines.join('\n')).toMatch(/secrets .* not copied/);
+    expect(JSON.stringify(plan)).not.toContain('its secret');
+    expect(plan.restore?.made.files.find((file) => file.path.endsWith('stack.yaml'))?.text).toContain(
+      '@secret(20,hex)!',
+    );
+    const process = new CrashingProcess();
+    world.restart(process);
+    expect(await run(world, plan)).toMatch(/^shop2 .*clone of shop .*[0-9a-f]{12}$/);
+    // The pre_clone job runs on the original and the post_clone job on the clone.
+    expect(process.callLog.filter((call) => call === 'oneShots.start')).toHaveLength(2);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+    expect(world.secrets.get('stack/shop2 PASSWORD')).toMatch(/^minted/);
+    expect(world.secrets.get('stack/shop PASSWORD')).toBe('its secret');
+    expect(world.safety).toEqual([]);
+    expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
+  });
+
+  it.each([
+    ['that was never restored', false],
+    ['that was itself restored', true],
+  ])('of an app instance %s generates new secrets with the original policies', async (_, isRestored) => {
+    const world = await deployShop({
+      'apps/pg/app.yaml': `apiVersion: windlass/v1
+kind: App
+version: "1"
+vars: { password: { secret: true, default: "@secret(20,hex)!" }, other: { secret: true } }
+`,
+      'apps/pg/compose.yaml': `services:
+  web:
+    image: windlass-test/busybox:1
+    environment: { A: "{{ vars.password }}", B: "{{ vars.other }}" }
+    volumes: ["data:/data"]
+volumes: { data: {} }
+`,
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\nvars: { other: "@secret(24,hex)!" }\n',
+    });
+    const archive = async (stack: string) => (await backup(world.ctx, stack, { signal: never })).archive;
+    if (isRestored) {
+      const result = await world.sim.run(
+        planRestore(world.ctx, { stack: 'shop', archive: await world.sim.run(archive('shop')) }, never),
+      );
+      if (result.kind === 'wait') throw new Error(result.why);
+      await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup }));
+    }
+    const before = new Map(world.secrets);
+    await run(world, await planned(world, { secrets: 'mint' }), { backUpSource: archive });
+    for (const key of ['password', 'other']) {
+      expect(world.secrets.get(`stack/shop2 ${key}`)).toMatch(/^minted/);
+      expect(world.secrets.get(`stack/shop2 ${key}`)).not.toBe(before.get(`stack/shop ${key}`));
+      expect(world.secrets.get(`stack/shop ${key}`)).toBe(before.get(`stack/shop ${key}`));
+    }
+    expect(world.policies).toMatchObject({ 'stack/shop2 password': '20 hex', 'stack/shop2 other': '24 hex' });
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
+  });
+
+  it('uses the same secrets in its first boot and afterwards', async () => {
+    const world = await deployShop();
+    const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars: { PASSWORD: '@secret(20,hex)!' } };
+    const data = { volumes: { data: 'old data' }, secrets: { PASSWORD: 'its secret' } };
+    const twice = { boot: { kind: 'double' as const, why: 'its jobs rebuild data' }, restoreJobs: ['say'] };
+    const archive = await world.archive('shop', { ...data, change: { spec, ...twice } });
+    const passwords = new Map<string, string>();
+    const { deps } = world.sim;
+    const up = deps.engine.up.bind(deps.engine);
+    deps.engine.up = (input) => {
+      passwords.set(input.project, String(/"PASSWORD": ?"([^"]*)"/.exec(input.model.text)?.[1]));
+      return up(input);
+    };
+    await run(world, await planned(world, { archive }));
+    expect([...passwords.keys()]).toEqual(['shop2-boot1', 'shop2']);
+    expect(passwords.get('shop2-boot1')).toMatch(/^minted/);
+    expect(passwords.get('shop2')).toBe(passwords.get('shop2-boot1'));
+    expect(world.secrets.get('stack/shop2 PASSWORD')).toBe(passwords.get('shop2'));
+    expect([...world.secrets.keys()].sort()).toEqual(['stack/shop PASSWORD', 'stack/shop2 PASSWORD']);
+    expect([...deps.store.values('secrets-of/').keys()]).toEqual([]);
+  });
+
+  it('copies the secrets with `secrets: copy`', async () => {
+    const world = await deployShop();
+    await run(world, await planned(world, { archive: await archiveOf(world), secrets: 'copy' }));
+    expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('its secret');
+  });
+
+  it('backs up the live stack once if no archive is given', async () => {
+    const world = await deployShop();
+    backups.length = 0;
+    const plan = await planned(world);
+    expect(plan.lines.join('\n')).toMatch(/shop is backed up first/);
+    await run(world, plan);
+    expect(backups).toEqual(['shop']);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
+    await run(world, plan);
+    expect(backups).toEqual(['shop']);
+  });
+
+  it('leaves no archive pin if its plan has become stale', async () => {
+    const world = await deployShop();
+    const plan = await planned(world);
+    const archiveLive = async (): Promise<string> => {
+      world.sim.world.engine.addVolume('shop2_data', { 'com.docker.compose.project': 'shop2' });
+      return archiveOf(world);
+    };
+    await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({ code: 'PLAN_STALE' });
+    expect(Object.fromEntries(world.sim.deps.store.values('archive-pin/'))).toEqual({});
+  });
+
+  it('has a plan digest that depends on secrets, ports and target', async () => {
+    const world = await deployShop();
+    const archive = await archiveOf(world);
+    const digest = async (request: Partial<CloneRequest>) =>
+      computeCloneDigest(await planned(world, { archive, ...request }));
+    const all = [{}, { secrets: 'copy' as const }, { target: 'shop3' }, { ports: { web: ['8081:80'] } }];
+    const digests = [];
+    for (const request of all) digests.push(await digest(request));
+    expect(new Set(digests).size).toBe(all.length);
+    expect(await digest({})).toBe(digests[0]);
+  });
+
+  it('waits on name and port conflicts, an unsupported node or a missing source', async () => {
+    const world = await deployShop({
+      ...FILES,
+      'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', 'ports: ["8080:80"]\n    volumes: [data'),
+      'stacks/blog/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n',
+    });
+    for (const [request, why] of [
+      [{ target: 'blog' }, /blog .*deployed stack/],
+      [{ target: 'shop' }, /`target`/],
+      [{ node: 'edge-1' }, /node edge-1/],
+      [{ stack: 'gone' }, /gone is not deployed.*no archive/],
+      [{}, /port 8080 of service web/],
+    ] as const) {
+      const result = await tryPlan(world, request);
+      expect(result.kind === 'wait' ? result.why : 'planned').toMatch(why);
+    }
+    world.sim.world.engine.addVolume('shop2_data', { 'com.docker.compose.project': 'shop2' });
+    const result = await tryPlan(world, { ports: { web: ['8081:80'] } });
+    expect(result.kind === 'wait' ? result.why : 'planned').toMatch(/volume shop2_data/);
+  });
+
+  it('accepts a bare host port only if the service publishes exactly one port', async () => {
+    const publishing = (ports: string) => ({
+      ...FILES,
+      'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', `ports: ${ports}\n    volumes: [data`),
+    });
+    const world = await deployShop(publishing('["127.0.0.1:8080:80"]'));
+    await run(world, await planned(world, { ports: { web: ['8081'] } }), { backUpSource: realBackup(world) });
+    expect(world.sim.deps.store.applied('shop2')?.desired.services[0]?.ports).toEqual([
+      { hostIp: '127.0.0.1', published: 8081, target: 80, protocol: 'tcp' },
+    ]);
+    expect(
+      listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'beside its archive')?.state,
+    ).toContain('ports web: null → ["127.0.0.1:8081:80"]');
+    const two = await deployShop(publishing('["127.0.0.1:8080:80", "8443:443"]'));
+    const archive = await archiveOf(two);
+    for (const request of [{}, { archive }])
+      await expect(tryPlan(two, { ...request, ports: { web: ['8081'] } })).rejects.toMatchObject({
+        code: 'USAGE',
+        data: { service: 'web', port: '8081' },
+      });
+    const none = await deployShop();
+    await expect(tryPlan(none, { ports: { web: ['8081'] } })).rejects.toMatchObject({ code: 'USAGE' });
+  });
+
+  it('reports which variables differ from the archive without showing their values', async () => {
+    const cloneAndReport = async (secrets: 'copy' | 'mint', vars: Record<string, unknown>) => {
+      const world = await deployShop({
+        ...FILES,
+        'stacks/shop/stack.yaml': `${STACK.trim().slice(0, -1)}, GREETING: hello }\n`,
+      });
+      await run(world, await planned(world, { secrets, vars }), { backUpSource: realBackup(world) });
+      return listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'beside its archive')?.state;
+    };
+    expect(await cloneAndReport('copy', {})).toMatch(/none differs$/);
+    expect(await cloneAndReport('copy', { EXTRA: 'override', GREETING: 'bonjour' })).toMatch(
+      /; 2 differ: var GREETING: changed; var EXTRA: not in the archive$/,
+    );
+    expect(await cloneAndReport('copy', { PASSWORD: 'in the clear' })).toMatch(/; 1 differ: var PASSWORD: changed$/);
+    expect(await cloneAndReport('mint', {})).toMatch(/; 1 differ: var PASSWORD: regenerated$/);
+  });
+
+  it('removes a target that fails to start', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, { archive: await archiveOf(world), secrets: 'copy' });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await expect(run(world, plan)).rejects.toMatchObject({ code: 'COMPOSE_FAILED' });
+    expect(world.sim.world.containersOf('shop2')).toEqual([]);
+    expect(world.secrets.has('stack/shop2 PASSWORD')).toBe(false);
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+  });
+});
+
+describe('an interrupted clone', () => {
+  it('is completed by the next process, wherever it crashed', async () => {
+    const counting = await deployShop();
+    const process = new CrashingProcess();
+    const plan = await planned(counting);
+    counting.restart(process);
+    await run(counting, plan);
+    for (let call = 2; call <= process.calls; call += STRIDE) {
+      const world = await crashAndResume(call);
+      expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
+      expect(world.readMount('shop2-web-1', '/data'), `at ${call}`).toBe('live data');
+      expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+      expect([...world.sim.deps.store.values('hook-run/').keys()]).toEqual([]);
+    }
+  }, 240_000);
+});
+
+describe('a move', () => {
+  const request = { kind: 'Move' as const };
+
+  it('is planned from a request, has a digest and runs only once', async () => {
+    const world = await deployShop();
+    const asked: Move = {
+      apiVersion: 'windlass/v1',
+      kind: 'Move',
+      stack: 'shop',
+      target: 'shop2',
+      archive: await archiveOf(world),
+      reason: 'a better name',
+      expires: '2027-01-01T00:00:00Z',
+    };
+    const result = await world.sim.run(planRequestOperation(world.ctx, asked, never));
+    if (result.kind === 'wait') throw new Error(result.why);
+    const { work } = result;
+    expect(computeOperationDigest(work)).toMatch(/^[0-9a-f]{64}$/);
+    expect([work.operation, getOperationStack(work), listOperationLeases(work)]).toEqual(['move', 'shop2', []]);
+    expect(describeOperationChanges(work)[0]).toBe('move shop to shop2');
+    const done = await world.sim.run(executeRequestOperation(world.ctx, 'q1', work, { signal: never }));
+    expect(await world.sim.run(executeRequestOperation(world.ctx, 'q1', work, { signal: never }))).toBe(done);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    const later = await world.sim.run(planRequestOperation(world.ctx, { ...asked, target: 'shop3' }, never));
+    expect(later.kind === 'wait' ? later.why : 'planned').toMatch(/shop is not deployed$/);
+  });
+
+  const named = (name: string) => ({
+    ...FILES,
+    'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', `container_name: ${name}\n    volumes: [data`),
+  });
+  it.each([false, true])(
+    'or clone is rejected before quiescing if container names would collide (from an archive: %s)',
+    async (isNamed) => {
+      const world = await deployShop(named('the-shop'));
+      const archive = isNamed ? { archive: await archiveOf(world) } : {};
+      for (const kind of ['Move', 'Clone'] as const) {
+        const message = await tryPlan(world, { kind, ...archive }).then(
+          (result) => (result.kind === 'wait' ? result.why : 'planned'),
+          (fault: Fault) => fault.message,
+        );
+        expect(message).toMatch(/container.name the-shop/);
+        const owner = kind === 'Move' ? /stack shop\b/ : /container the-shop/;
+        expect(message).toMatch(isNamed ? owner : /remove it from shop/);
+      }
+      expect(world.sim.world.container('the-shop').state).toBe('running');
+    },
+  );
+
+  it('succeeds if the container name depends on the stack name', async () => {
+    const world = await deployShop(named('$COMPOSE_PROJECT_NAME-web'));
+    await run(world, await planned(world, request), { backUpSource: realBackup(world) });
+    expect(world.sim.world.container('shop2-web').state).toBe('running');
+  });
+
+  it('uninstalls and holds the source once the target is ready, keeping its volumes', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, request);
+    expect(plan.lines.join('\n')).toMatch(/shop is uninstalled/);
+    expect(await run(world, plan)).toMatch(/shop to shop2/);
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
+    expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('its secret');
+    expect(world.sim.world.containersOf('shop')).toEqual([]);
+    expect(world.data.get('shop_data')).toBe('live data');
+    expect(listOrphanedVolumes(world.sim.deps).map((entry) => entry.volume)).toEqual(['shop_data']);
+    expect(world.sim.deps.store.applied('shop')).toBeNull();
+    expect(listPhases(world)).toEqual(['pre_move', 'post_move']);
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const hold = selectActiveHold(
+      snapshot.fleet.stacks.get('shop')!,
+      world.sim.deps.store.holds('shop'),
+      world.sim.clock.nowMs(),
+    );
+    expect(hold).toMatchObject({
+      kind: 'held',
+      because: 'moved',
+      reason: expect.stringMatching(/shop2.*`git rm -r stacks\/shop`/),
+    });
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+      /^uninstalled.*orphaned.*`git rm -r stacks\/shop`/,
+    );
+  });
+
+  it('holds the source even if its declaration is invalid', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, request);
+    world.sim.source.push({ ...FILES, 'stacks/shop/stack.yaml': 'kind: [' });
+    await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
+    await run(world, plan, { backUpSource: realBackup(world) });
+    world.sim.source.push(FILES);
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const hold = selectActiveHold(
+      snapshot.fleet.stacks.get('shop')!,
+      world.sim.deps.store.holds('shop'),
+      world.sim.clock.nowMs(),
+    );
+    expect(hold).toMatchObject({
+      kind: 'held',
+      reason: expect.stringMatching(/shop2.*unreadable/),
+    });
+  });
+
+  it('holds the source even if git becomes unreadable after the switch', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, request);
+    world.sim.source.push({ ...FILES, 'README.md': 'newer than what runs' });
+    const tip = await world.sim.source.fetch();
+    await world.sim.run(acceptRevision(world.sim.deps, tip));
+    const { reader } = world.ctx;
+    const read = reader.read.bind(reader);
+    reader.read = async (commit) => {
+      if (commit === tip && getCloneRecord(world.sim.deps, 'q1')?.switchedAtMs !== undefined)
+        throw new Fault('GIT_OBJECT_MISSING', 'a tree is not there');
+      return read(commit);
+    };
+    await run(world, plan, { backUpSource: realBackup(world) });
+    expect([world.sim.deps.store.applied('shop'), getSourceState(world)]).toEqual([null, 'gone']);
+    expect(world.sim.deps.store.holds('shop')).toMatchObject([
+      { kind: 'held', because: 'moved', reason: expect.stringMatching(/shop2.*unreadable/) },
+    ]);
+  });
+
+  it('restarts the source if the target fails to start', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, request);
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await expect(run(world, plan)).rejects.toMatchObject({ code: 'COMPOSE_FAILED' });
+    expect(world.readMount('shop-web-1', '/data')).toBe('live data');
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
+    expect(listOrphanedVolumes(world.sim.deps)).toEqual([]);
+    expect(listQuiesceKeys(world)).toEqual([]);
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+      /^restarted/,
+    );
+  });
+
+  it.each([false, true])(
+    'keeps the source stopped from its backup until the target is ready (from an archive: %s)',
+    async (isNamed) => {
+      const world = await deployShop();
+      const plan = await planned(world, { ...request, ...(isNamed ? { archive: await archiveOf(world) } : {}) });
+      expect(plan.lines.join('\n')).toMatch(
+        isNamed ? /shop is stopped .*requested archive/ : /shop is stopped .*all its volumes/,
+      );
+      const seen: string[] = [];
+      const { engine: runtime, payloads } = world.sim.deps;
+      const up = runtime.up.bind(runtime);
+      runtime.up = (input) => {
+        seen.push(`${input.project} beside ${getSourceState(world)}`);
+        return up(input);
+      };
+      const read = payloads!.read.bind(payloads);
+      payloads!.read = (...args) => {
+        seen.push(`read of ${getSourceState(world)}`);
+        return read(...args);
+      };
+      await run(world, plan, { backUpSource: realBackup(world) });
+      expect(seen).toEqual([...(isNamed ? [] : ['read of exited']), 'shop2 beside exited']);
+      expect(listQuiesceKeys(world)).toEqual([]);
+      expect(world.sim.world.containersOf('shop')).toEqual([]);
+    },
+  );
+
+  const PUBLISHED = {
+    ...FILES,
+    'stacks/shop/compose.yaml': COMPOSE.replace('volumes: [data', 'ports: ["8080:80"]\n    volumes: [data'),
+  };
+  const portsOf = (world: RestoreWorld, name: string): readonly number[] =>
+    world.sim.world.container(name).spec.ports.map((port) => port.published);
+
+  it.each([false, true])('reuses the ports of the stopped source (from an archive: %s)', async (isNamed) => {
+    const world = await deployShop(PUBLISHED);
+    // The target sorts after the source, so it cannot win the port by evaluation order.
+    const asked = { ...request, target: 'zoo', ...(isNamed ? { archive: await archiveOf(world) } : {}) };
+    const beside = await tryPlan(world, { ...asked, kind: 'Clone' }).then(JSON.stringify, String);
+    expect(beside).toMatch(isNamed ? /zoo .*port 8080/ : /port 8080 of service web/);
+    const { engine: runtime } = world.sim.deps;
+    const up = runtime.up.bind(runtime);
+    const meanwhile: string[] = [];
+    runtime.up = async (input) => {
+      const done = await up(input);
+      const { store } = world.sim.deps;
+      // Suspending the source must not hide the move's hold.
+      for (const isSuspended of [false, true]) {
+        if (isSuspended) store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+        const [source] = (await new App(world.sim.deps).plan(['shop'])).evaluations;
+        meanwhile.push(`${input.project} beside shop ${source?.kind}`);
+      }
+      store.deleteHold('shop', 'suspended', '');
+      return done;
+    };
+    await run(world, await planned(world, asked), { backUpSource: realBackup(world) });
+    expect(meanwhile).toEqual(['zoo beside shop judged', 'zoo beside shop judged']);
+    expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
+    expect(world.sim.world.containersOf('shop')).toEqual([]);
+    // Git still declares the held source. It must not claim the port, whether or not the target is running.
+    const app = new App(world.sim.deps);
+    const before = await world.sim.run(app.plan());
+    expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop judged']);
+    expect([...before.held.keys()]).toEqual(['shop']);
+    world.sim.source.push({ ...PUBLISHED, 'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'] });
+    for (const isUp of [true, false]) {
+      if (!isUp) world.sim.world.stop('zoo-web-1');
+      const { evaluations: surveyed } = await world.sim.run(app.plan());
+      expect(surveyed.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop judged', 'zoo judged']);
+    }
+    world.sim.deps.store.deleteHold('shop', 'held', '');
+    world.sim.world.start('zoo-web-1');
+    const resumed = (await world.sim.run(app.plan(['shop']))).evaluations[0];
+    expect(resumed?.kind === 'refused' ? resumed.fault.code : resumed?.kind).toBe('PORT_TAKEN');
+  });
+
+  it('of a clone keeps the ports that the clone was given', async () => {
+    const world = await deployShop(PUBLISHED);
+    const archiveLive = realBackup(world);
+    await run(world, await planned(world, { ports: { web: ['8081:80'] } }), { backUpSource: archiveLive });
+    const asked = { ...request, stack: 'shop2', target: 'shop3' };
+    await run(world, await planned(world, asked), { backUpSource: archiveLive, id: 'q2' });
+    expect([portsOf(world, 'shop3-web-1'), portsOf(world, 'shop-web-1')]).toEqual([[8081], [8080]]);
+    expect(world.sim.world.containersOf('shop2')).toEqual([]);
+  });
+
+  it('returns the ports to the source if the target fails', async () => {
+    const world = await deployShop(PUBLISHED);
+    const plan = await planned(world, request);
+    const { engine: runtime } = world.sim.deps;
+    const seen: string[] = [];
+    const up = runtime.up.bind(runtime);
+    runtime.up = async (input) => {
+      const done = await up(input);
+      if (input.project !== 'shop2') return done;
+      seen.push(`${world.sim.world.container('shop2-web-1').state} on ${portsOf(world, 'shop2-web-1')}`);
+      throw new Fault('COMPOSE_FAILED', 'it came, and then not');
+    };
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
+      code: 'COMPOSE_FAILED',
+    });
+    expect(seen[0]).toBe('running on 8080');
+    expect(world.sim.world.containersOf('shop2')).toEqual([]);
+    expect([getSourceState(world), portsOf(world, 'shop-web-1'), listQuiesceKeys(world)]).toEqual([
+      'running',
+      [8080],
+      [],
+    ]);
+  });
+
+  it('copies all volumes, even for an app that normally backs up only a dump', async () => {
+    const world = await deployShop({
+      'apps/pg/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+      'apps/pg/compose.yaml': `services:
+  web:
+    image: windlass-test/busybox:1
+    volumes: ["data:/data", "dump:/dump"]
+volumes: { data: {}, dump: {} }
+`,
+      'apps/pg/backup.yaml': `apiVersion: windlass/v1
+kind: Backup
+quiesce: { web: none }
+volumes: { include: [dump] }
+`,
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\n',
+    });
+    await run(world, await planned(world, request), { backUpSource: realBackup(world) });
+    expect(world.readMount('shop2-web-1', '/data')).toBe('live data');
+  });
+
+  it('reinstates the previous hold on the source if the target fails', async () => {
+    const world = await deployShop();
+    const plan = await planned(world, request);
+    const hold = { kind: 'held' as const, reason: 'not now', sinceMs: 1, untilMs: 0, service: '' };
+    world.sim.deps.store.putHold('shop', hold);
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
+      code: 'COMPOSE_FAILED',
+    });
+    expect(getSourceState(world)).toBe('running');
+    expect(world.sim.deps.store.holds('shop')).toEqual([hold]);
+    expect(listQuiesceKeys(world)).toEqual([]);
+  });
+
+  it.each([
+    ['recorded', 'running'],
+    ['not recorded', 'running'],
+    ['recorded', 'restarting'],
+    ['recorded', 'exited'],
+    ['not recorded', 'exited'],
+  ] as const)(
+    'repeats the backup on resume if the source restarted (first archive %s, source %s)',
+    async (which, state) => {
+      const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+      const plan = await planned(world, request);
+      const unreachable = new Fault('ENGINE_UNREACHABLE', 'it restarts');
+      const isRecorded = which === 'recorded';
+      if (isRecorded) world.sim.world.failNext('up', unreachable, 1);
+      const backups: string[] = [];
+      const archiveLive = async (stack: string, move?: string) => {
+        backups.push(await realBackup(world)(stack, move));
+        if (!isRecorded && backups.length === 1) throw unreachable;
+        return backups.at(-1) ?? '';
+      };
+      await expect(run(world, plan, { backUpSource: archiveLive })).rejects.toMatchObject({
+        code: 'ENGINE_UNREACHABLE',
+      });
+      expect([getSourceState(world), listQuiesceKeys(world).length, backups.length]).toEqual(['exited', 2, 1]);
+      expect(getCloneRecord(world.sim.deps, 'q1')?.archive).toBe(isRecorded ? backups[0] : null);
+      await world.sim.clock.advance(1_000);
+      world.sim.world.start('shop-web-1');
+      world.sim.world.container('shop-web-1').state = state;
+      world.data.set('shop_data', 'written since');
+      await run(world, plan, { backUpSource: archiveLive });
+      expect(world.readMount('shop2-web-1', '/data')).toBe('written since');
+      expect(backups[1]).not.toBe(backups[0]);
+      expect([listQuiesceKeys(world), world.sim.world.containersOf('shop')]).toEqual([[], []]);
+    },
+  );
+
+  it('repeats the backup if the source restarts during it, up to three attempts', async () => {
+    for (const restarts of [1, 9]) {
+      const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+      const plan = await planned(world, request);
+      let starts = 0;
+      const archiveLive = async (stack: string, move?: string) => {
+        const archive = await realBackup(world)(stack, move);
+        if (starts++ < restarts) {
+          await world.sim.clock.sleep(1_000);
+          world.sim.world.start('shop-web-1');
+          world.sim.world.container('shop-web-1').state = 'exited';
+          world.data.set('shop_data', 'written since');
+        }
+        return archive;
+      };
+      const moving = run(world, plan, { backUpSource: archiveLive });
+      if (restarts === 1) {
+        await moving;
+        expect([starts, world.readMount('shop2-web-1', '/data')]).toEqual([2, 'written since']);
+      } else {
+        await expect(moving).rejects.toMatchObject({ code: 'PAYLOAD_CHANGED' });
+        expect([starts, getSourceState(world), listQuiesceKeys(world)]).toEqual([3, 'running', []]);
+        expect(world.sim.world.containersOf('shop2')).toEqual([]);
+      }
+    }
+  });
+
+  it('blocks `resume` and backups of its source until the request has ended', async () => {
+    const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+    const plan = await planned(world, request);
+    world.sim.world.failNext('up', new Fault('ENGINE_UNREACHABLE', 'it restarts'), 1);
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
+      code: 'ENGINE_UNREACHABLE',
+    });
+    const { deps } = world.sim;
+    // A regular backup could be mistaken for the move's backup, which must include all volumes.
+    await expect(world.sim.run(realBackup(world)('shop'))).rejects.toMatchObject({ code: 'LOCK_HELD' });
+    const withRequestState = (state: string) =>
+      new App({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as Dependencies);
+    for (const app of [withRequestState('executing'), new App(deps)])
+      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([1, []]);
+    expect(withRequestState('indeterminate').liftHolds('shop')).toHaveLength(1);
+    expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([0, ['shop']]);
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    expect([getSourceState(world), listQuiesceKeys(world)]).toEqual(['running', []]);
+    // While no container is quiesced, only the request intent shows that a move is running.
+    deps.store.putValue('request-intent/q1', { operation: 'move', plan });
+    for (const app of [withRequestState('claimed'), withRequestState('executing'), new App(deps)])
+      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
+    // An intent that was never claimed blocks nothing.
+    expect(withRequestState('scheduled').liftHolds('shop')).toEqual([]);
+    expect(withRequestState('executing').liftHolds('shop2')).toEqual([]);
+  });
+
+  it('reports a source that fails to restart and leaves it recorded as quiesced', async () => {
+    const world = await deployShop({ ...FILES, 'stacks/shop/stack.yaml': STACK });
+    const plan = await planned(world, request);
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    world.sim.world.failNext('start', new Fault('ENGINE_REFUSED', 'not now'), 1);
+    await expect(run(world, plan, { backUpSource: realBackup(world) })).rejects.toMatchObject({
+      code: 'COMPOSE_FAILED',
+    });
+    expect(getSourceState(world)).toBe('exited');
+    expect(listRequestProgress(world.sim.deps, 'q1').find((entry) => entry.item === 'shop')?.state).toMatch(
+      /still stopped.*not now/,
+    );
+    expect(listQuiescedStacks(world.ctx)).toEqual(['shop']);
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    expect(getSourceState(world)).toBe('running');
+  });
+
+  it('waits if another stack integrates the source or the node is unsupported', async () => {
+    const app = 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n';
+    const world = await deployShop({
+      'apps/pg/app.yaml': `${app}provides: { sql: { host: "{{ stack.name }}" } }\n`,
+      'apps/pg/compose.yaml': 'services: { pg: { image: windlass-test/busybox:1 } }\n',
+      'apps/site/app.yaml': `${app}plugs: { db: { interface: sql } }\n`,
+      'apps/site/compose.yaml':
+        'services: { s: { image: windlass-test/busybox:1, environment: { H: "{{ plugs.db.host }}" } } }\n',
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\n',
+      'stacks/site.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\nintegrate: { db: shop }\n',
+    });
+    const result = await tryPlan(world, request);
+    expect(result.kind === 'wait' ? result.why : 'planned').toMatch(/site integrates shop/);
+    const other = await tryPlan(world, { ...request, node: 'edge-1' });
+    expect(other.kind === 'wait' ? other.why : 'planned').toMatch(/move to node edge-1/);
+  });
+
+  it.each([
+    ['loses no write of the source, wherever it crashes', false],
+    ['that fails leaves the source running, wherever it crashes', true],
+  ])(
+    '%s',
+    async (_, isFailing) => {
+      // This test is about the data, so the stack has no hooks.
+      const quiet = { ...FILES, 'stacks/shop/stack.yaml': STACK };
+      const failing = (world: RestoreWorld): void => {
+        if (isFailing) world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+      };
+      const counting = await deployShop(quiet);
+      const process = new CrashingProcess();
+      const plan = await planned(counting, request);
+      counting.restart(process);
+      failing(counting);
+      await run(counting, plan, { backUpSource: realBackup(counting) }).catch(() => {});
+      expect(process.calls).toBeGreaterThanOrEqual(40);
+      for (let call = 1; call <= process.calls; call += STRIDE) {
+        const world = await deployShop(quiet);
+        const same = await planned(world, request);
+        const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
+        world.restart(crashing);
+        failing(world);
+        await run(world, same, { backUpSource: realBackup(world) }).catch(() => {});
+        const why = `at ${call} (${crashing.callLog.at(-1)})`;
+        world.restart();
+        // Recover as a starting controller does.
+        for (const stack of listQuiescedStacks(world.ctx)) await world.sim.run(unquiesceStack(world.ctx, stack, never));
+        if (getSourceState(world) === 'running') world.data.set('shop_data', 'written since');
+        const failed = await world.sim
+          .run(
+            runClone(world.ctx, same, {
+              signal: never,
+              backup: world.backup,
+              id: 'q1',
+              backUpSource: realBackup(world),
+            }),
+          )
+          .then(
+            () => null,
+            (error: unknown) => error,
+          );
+        expect(listUnfinishedRestores(world.sim.deps), why).toEqual([]);
+        expect(listQuiesceKeys(world), why).toEqual([]);
+        const { store } = world.sim.deps;
+        if (failed !== null || store.applied('shop2') === null) {
+          expect(isFailing ? '' : String(failed), why).toBe('');
+          expect(getSourceState(world), why).toBe('running');
+          expect(store.holds('shop'), why).toEqual([]);
+          expect(world.sim.world.containersOf('shop2'), why).toEqual([]);
+        } else {
+          expect(world.readMount('shop2-web-1', '/data'), why).toBe(world.data.get('shop_data'));
+          expect(world.sim.world.containersOf('shop'), why).toEqual([]);
+          expect(
+            store.holds('shop').map((hold) => hold.reason),
+            why,
+          ).toEqual([expect.stringMatching(/moved to shop2: /)]);
+        }
+        worlds.splice(worlds.indexOf(world), 1);
+        world.dispose();
+      }
+    },
+    240_000,
+  );
+});
+
+describe('data that is not archived', () => {
+  const mounting = (mount: string) =>
+    deployShop({
+      ...FILES,
+      'stacks/shop/compose.yaml': COMPOSE.replace('[data:/data]', `[data:/data, "${mount}"]`),
+    });
+  const waits = { kind: 'wait', why: expect.stringMatching(/^\/srv\/pg .*shop-web-1/) };
+
+  it('blocks a clone while the original is running', async () => {
+    const world = await mounting('/srv/pg:/pg');
+    const archive = await archiveOf(world);
+    expect([await tryPlan(world, {}), await tryPlan(world, { archive })]).toEqual([waits, waits]);
+    expect((await tryPlan(world, { kind: 'Move', archive })).kind).toBe('plan');
+    world.sim.world.stop('shop-web-1');
+    expect((await tryPlan(world, { archive })).kind).toBe('plan');
+  });
+
+  it('in a provider is shared with a clone only on explicit request', async () => {
+    const world = await deployShop({
+      ...pluggedApp('db'),
+      ...pluggedApp('site', { more: 'plugs: { db: { interface: it } }' }),
+      'stacks/pg.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: db\n',
+      'stacks/shop.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\nintegrate: { db: pg }\n',
+    });
+    expect(await tryPlan(world, {})).toMatchObject({ why: expect.stringContaining('--integrate db=ITS-CLONE') });
+    expect((await tryPlan(world, { integrate: { db: 'pg' } })).kind).toBe('plan');
+  });
+
+  it('in an anonymous volume blocks a move', async () => {
+    const world = await mounting('/cache');
+    Object.assign(world.sim.world.container('shop-web-1').spec.mounts[1]!, { name: 'a'.repeat(64) });
+    expect(await tryPlan(world, { kind: 'Move' })).toMatchObject({
+      why: expect.stringContaining('anonymous volume at /cache of web'),
+    });
+  });
+
+  it('blocks a first boot while the live stack is running', async () => {
+    const world = await mounting('/srv/pg:/pg');
+    const planBoot = async (kind: 'single' | 'double') => {
+      const content = { volumes: { data: 'old' }, secrets: { PASSWORD: 'its secret' } };
+      const archive = await world.archive('shop', { ...content, change: { boot: { kind, why: 'so' } } });
+      return world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
+    };
+    expect([await planBoot('double'), (await planBoot('single')).kind]).toEqual([waits, 'plan']);
+  });
+
+  it.each(['/srv/media:/media:ro', '/var/run/docker.sock:/var/run/docker.sock'])(
+    'may be shared as %s',
+    async (mount) => {
+      expect((await tryPlan(await mounting(mount), {})).kind).toBe('plan');
+    },
+  );
+});

@@ -1,0 +1,289 @@
+// Tests on the simulator that drills never affect live stacks and leave nothing behind, even after a crash.
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { getLastDrillTime } from '../../../src/operations/archive/verification-records.ts';
+import {
+  abandonInterruptedDrills,
+  cleanUpInterruptedDrills,
+  drill,
+} from '../../../src/operations/restore/drill/drill.ts';
+import { getLastDrill, listActiveDrills } from '../../../src/operations/restore/drill/drill-record.ts';
+import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
+import { resumeRestore } from '../../../src/operations/restore/restore.ts';
+import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { pluggedApp, uses } from '../../sim/plugged-app.ts';
+import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+
+const HEAD = 'apiVersion: windlass/v1\n';
+/** A fixed container name and a published port, which would conflict if the drill kept them. */
+const conflictingSettings = (name: string): string =>
+  `    container_name: the-${name}\n    ports: ["127.0.0.1:${name.length}080:80"]\n`;
+const JOB = `${HEAD}kind: Job\nservice: api\nscript: echo hi\n`;
+const FILES: Record<string, string> = {
+  ...pluggedApp('pg', { service: conflictingSettings('pg') }),
+  ...pluggedApp('api', {
+    more: 'plugs: { db: { interface: it } }\nhooks: { test: [{ job: look }] }\n',
+    environment: uses('db'),
+    service: conflictingSettings('api'),
+  }),
+  'apps/api/look.job.yaml': JOB,
+  'stacks/pg.yaml': `${HEAD}kind: Stack\napp: pg\n`,
+  'stacks/api.yaml': `${HEAD}kind: Stack\napp: api\nintegrate: { db: pg }\nbackup: { keep: { last: 1 }, drill: { schedule: "0 5 * * *" } }\n`,
+};
+
+const worlds: RestoreWorld[] = [];
+afterEach(() => {
+  for (const world of worlds.splice(0)) world.dispose();
+});
+
+/** Deploys and archives the stacks, then changes their data and secrets. */
+async function deployShop(files = FILES, stacks = ['pg', 'api']) {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  world.sim.source.push(files);
+  const first = await world.sim.apply();
+  expect([...first!.failures.values()].map(String)).toEqual([]);
+  const archiveIds: Record<string, string> = {};
+  for (const stack of stacks) {
+    const secret = world.secrets.get(`stack/${stack} secret`)!;
+    archiveIds[stack] = await world.archive(stack, { volumes: { data: `old ${stack}` }, secrets: { secret } });
+  }
+  for (const stack of ['pg', 'api']) {
+    world.secrets.set(`stack/${stack} secret`, `new ${stack}`);
+    world.data.set(`${stack}_data`, `new ${stack}`);
+  }
+  const second = await world.sim.apply();
+  expect([...second!.failures.values()].map(String)).toEqual([]);
+  return { world, archiveIds };
+}
+
+const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|memory|salt)\b/;
+/** Captures the engine, vault, folders and stored state, except for drill results. */
+function captureState(world: RestoreWorld) {
+  const { engine } = world.sim.world;
+  const { store } = world.sim.deps;
+  return {
+    containers: [...engine.containers.values()].map((container) => JSON.stringify(container)).sort(),
+    volumes: [...engine.volumes.keys()].sort(),
+    networks: [...engine.networks.keys()].sort(),
+    data: Object.fromEntries([...world.data].sort()),
+    secrets: Object.fromEntries([...world.secrets].sort()),
+    folders: readdirSync(join(world.sim.dir, 'stacks')).sort(),
+    applied: store.allApplied(),
+    holds: [...store.allHolds()].filter(([, list]) => list.length > 0),
+    values: [...store.values('').entries()]
+      .filter(([key]) => !IGNORED_KEYS.test(key))
+      .sort(([a], [b]) => (a < b ? -1 : 1)),
+  };
+}
+
+const run = (world: RestoreWorld, note: (line: string) => void = () => {}) =>
+  world.sim.run(drill(world.ctx, 'api', { signal: never, note }));
+
+describe('a drill', () => {
+  it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
+    const { world, archiveIds } = await deployShop();
+    const before = captureState(world);
+    const during: string[] = [];
+    const done = await run(world, (line) => {
+      if (line !== 'running the test hooks') return;
+      for (const { id, spec } of world.sim.world.engine.containers.values()) {
+        if (!/-drill/.test(spec.name)) continue;
+        during.push(spec.name, world.readMount(spec.name, '/data'));
+        expect([id, spec.ports ?? []]).toEqual([id, []]);
+      }
+      expect(listActiveDrills(world.sim.deps.store)[0]?.archives).toEqual([archiveIds['pg'], archiveIds['api']]);
+    });
+    expect(during.sort()).toEqual(['api-drill-api-1', 'old api', 'old pg', 'pg-drill-pg-1'].sort());
+    expect(done).toMatchObject({ archive: archiveIds['api'], outcome: 'verified' });
+    expect(captureState(world)).toEqual(before);
+    const [last] = world.sim.deps.store.runs({ stack: 'api', limit: 1 });
+    expect(last).toMatchObject({ operation: 'drill', outcome: 'succeeded', hooks: [{ phase: 'test' }] });
+    // Only the tested stack's archive counts as verified.
+    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBe(done.atMs);
+    expect(getLastDrillTime(world.sim.deps, archiveIds['pg']!)).toBeNull();
+    expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
+  });
+
+  it('records the failure and cleans up if the test hooks fail', async () => {
+    const { world, archiveIds } = await deployShop({
+      ...FILES,
+      'apps/api/look.job.yaml': JOB.replace('echo hi', '"echo no; exit 3"'),
+    });
+    const before = captureState(world);
+    const fault = await faultOf(run(world));
+    expect(fault.code).toBe('HOOK_FAILED');
+    expect(captureState(world)).toEqual(before);
+    expect(getLastDrill(world.sim.deps.store, 'api')).toMatchObject({
+      archive: archiveIds['api'],
+      outcome: 'failed',
+      code: 'HOOK_FAILED',
+    });
+    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBeNull();
+    const { events } = { events: world.sim.deps.store.events({ stack: 'api' }) };
+    expect(events.at(-1)).toMatchObject({ level: 'error', reason: 'DrillFailed' });
+  });
+
+  it('fails if a provider has no archive, instead of using the live provider', async () => {
+    const { world } = await deployShop(FILES, ['api']);
+    const before = captureState(world);
+    const fault = await faultOf(run(world));
+    expect([fault.code, fault.message]).toEqual(['ARCHIVE_MISSING', expect.stringMatching(/`db`.*stack pg/)]);
+    expect(captureState(world)).toEqual(before);
+  });
+
+  it('fails if the archive lacks a secret, even if the live vault has it', async () => {
+    const { world } = await deployShop(FILES, ['pg']);
+    await world.archive('api', { volumes: { data: 'old api' } });
+    const before = captureState(world);
+    const fault = await faultOf(run(world));
+    expect([fault.code, fault.message]).toEqual(['VAULT_SECRET_MISSING', expect.stringMatching(/stack api-drill/)]);
+    expect(captureState(world)).toEqual(before);
+  });
+
+  it('fails if a temporary name is already in use', async () => {
+    const { world } = await deployShop();
+    world.sim.world.engine.addVolume('x', { 'com.docker.compose.project': 'pg-drill' });
+    world.data.set('x', 'precious');
+    const before = captureState(world);
+    const fault = await faultOf(run(world));
+    expect([fault.code, fault.message]).toEqual(['USAGE', expect.stringMatching(/pg-drill.*volume x/)]);
+    expect(captureState(world)).toEqual(before);
+  });
+
+  it('protects its archives and the last verified archive from pruning', async () => {
+    const { world, archiveIds } = await deployShop();
+    const kept = async () => {
+      const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+      const verdicts = await new ArchiveCatalog(world.ctx.deps).prune(snapshot, 'api', false);
+      return Object.fromEntries(verdicts.map(({ id, isKept, why }) => [id, isKept ? why : null]));
+    };
+    await run(world);
+    await world.sim.clock.advance(1_000);
+    const newer = await world.archive('api', { volumes: { data: 'newer api' }, secrets: { secret: 'x' } });
+    await world.sim.clock.advance(1_000);
+    const newest = await world.archive('api', { volumes: { data: 'newest api' }, secrets: { secret: 'x' } });
+    expect(await kept()).toEqual({
+      [newest]: expect.arrayContaining(['the newest']),
+      [newer]: null,
+      [archiveIds['api']!]: [expect.stringContaining('passed a drill')],
+    });
+    world.sim.deps.store.putValue('drilling/1', {
+      id: '1',
+      stack: 'api',
+      archives: [newer],
+      names: [],
+      pinsBefore: {},
+    });
+    expect((await kept())[newer]).toEqual([expect.stringContaining('drill of api')]);
+  });
+});
+
+describe('an interrupted drill', () => {
+  it('is cleaned up by the next process without affecting live stacks', async () => {
+    const counting = await deployShop();
+    const process = new CrashingProcess();
+    counting.world.restart(process);
+    await run(counting.world);
+    const points = process.calls;
+    expect(points).toBeGreaterThanOrEqual(60);
+    for (let call = 1; call <= points; call += 7) {
+      const { world } = await deployShop();
+      const before = captureState(world);
+      const crashing = new CrashingProcess(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
+      world.restart(crashing);
+      await run(world).then(
+        () => {},
+        () => {},
+      );
+      world.restart();
+      const label = `at ${call} (${crashing.callLog.at(-1)})`;
+      // A starting controller must resume neither the drill's restores nor its hooks.
+      abandonInterruptedDrills(world.sim.deps);
+      expect(listUnfinishedRestores(world.sim.deps), label).toEqual([]);
+      await world.sim.run(cleanUpInterruptedDrills(world.ctx, never));
+      expect(captureState(world), label).toEqual(before);
+      expect(existsSync(join(world.sim.dir, 'stacks', 'api-drill')), label).toBe(false);
+      if (call % 4 === 0) expect((await run(world)).outcome, label).toBe('verified');
+      worlds.splice(worlds.indexOf(world), 1);
+      world.dispose();
+    }
+  }, 240_000);
+
+  it('is not confused with a running drill when a controller starts', async () => {
+    const { world } = await deployShop();
+    const swept: unknown[] = [];
+    const done = await run(world, (line) => {
+      if (line !== 'running the test hooks') return;
+      abandonInterruptedDrills(world.sim.deps);
+      swept.push(cleanUpInterruptedDrills(world.ctx, never));
+    });
+    expect([done.outcome, await Promise.all(swept)]).toEqual(['verified', [[]]]);
+  });
+
+  it('that was cancelled cleans up and records no failure', async () => {
+    const { world } = await deployShop();
+    const before = captureState(world);
+    const stop = new AbortController();
+    const work = drill(world.ctx, 'api', {
+      signal: stop.signal,
+      note: (line) => {
+        if (/written and verified/.test(line)) stop.abort(new Fault('CANCELLED', 'the controller stops'));
+      },
+    });
+    expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
+    expect(captureState(world)).toEqual(before);
+    expect(getLastDrill(world.sim.deps.store, 'api')).toBeNull();
+  });
+});
+
+describe('a schedule of drills', () => {
+  it('runs when due, retries failures and waits for the first backup', async () => {
+    const { world } = await deployShop();
+    const log: string[] = [];
+    const schedule = new DrillSchedule({
+      ctx: world.ctx,
+      emit: () => {},
+      log: (line) => void log.push(line),
+      signal: never,
+    });
+    const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
+    const tick = () => world.sim.run(schedule.runDue(snapshot));
+    const drills = () =>
+      world.sim.deps.store.runs({ stack: 'api', limit: 50 }).filter((record) => record.operation === 'drill').length;
+    const day = 86_400_000;
+    await tick();
+    await world.sim.clock.advance(day);
+    await tick();
+    expect(drills()).toBe(0);
+    world.sim.deps.store.putValue('last-backup/api', {
+      archive: '',
+      sizeBytes: 0,
+      payloads: 1,
+      atMs: 1,
+      durationMs: 1,
+    });
+    await tick();
+    await tick();
+    expect([drills(), log.at(-1)]).toEqual([1, expect.stringMatching(/^api: Drilled: archive/)]);
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await world.sim.clock.advance(day);
+    await tick();
+    await tick();
+    expect([drills(), log.at(-1)]).toEqual([2, expect.stringMatching(/^error api: DrillFailed/)]);
+    await world.sim.clock.advance(2 * 60_000);
+    await tick();
+    expect([drills(), log.at(-1)]).toEqual([3, expect.stringMatching(/^api: Drilled/)]);
+  });
+
+  it('reports an unknown drill restore as not found', async () => {
+    const { world } = await deployShop();
+    await expect(resumeRestore(world.ctx, 'drill/1-0', { signal: never, backup: world.backup })).rejects.toMatchObject({
+      code: 'NOT_FOUND',
+    });
+  });
+});

@@ -1,0 +1,980 @@
+// Tests restore planning, execution, rollback and crash recovery on the simulator.
+
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { readManifest } from '../../../src/core/archive/manifest.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { readArchive } from '../../../src/operations/archive/read-archive.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { getBackupStatus, isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
+import { selectActiveHold } from '../../../src/operations/reconcile/active-holds.ts';
+import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
+import { getGeneration, listRetainedData, putRetainedData } from '../../../src/operations/restore/data-generations.ts';
+import { checkRestoreSpace } from '../../../src/operations/restore/plan/free-space.ts';
+import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
+import type { RestorePlan, RestoreRequest } from '../../../src/operations/restore/plan/restore-plan.ts';
+import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
+import { getRestoreRecord, listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import type { Payloads } from '../../../src/ports/payloads.ts';
+import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+
+const COMPOSE = `services:
+  web:
+    image: windlass-test/busybox:1
+    environment: { PASSWORD: $PASSWORD }
+    volumes: [data:/data, ./conf:/conf, cache:/cache]
+volumes:
+  data: {}
+  cache: {}
+`;
+const STACK = `apiVersion: windlass/v1
+kind: Stack
+vars: { PASSWORD: "@secret!" }
+hooks:
+${['install', 'update', 'restore'].map((operation) => `  pre_${operation}: [{ job: say }]\n  post_${operation}: [{ job: say }]\n`).join('')}  post_deployed: [{ job: say }]
+`;
+const QUIET_STACK = STACK.replace(/^ {2}(?:pre|post)_(?:install|update).*\n/gm, '');
+const JOB = 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n';
+const FILES = {
+  'stacks/shop/compose.yaml': COMPOSE,
+  'stacks/shop/stack.yaml': STACK,
+  'stacks/shop/say.job.yaml': JOB,
+};
+
+const worlds: RestoreWorld[] = [];
+afterEach(() => {
+  for (const world of worlds.splice(0)) world.dispose();
+});
+
+/** Deploys and archives the stack, then changes its image, data and secret. */
+async function deployShop(
+  change: Parameters<RestoreWorld['archive']>[1]['change'] = {},
+  stack = STACK,
+): Promise<{ world: RestoreWorld; archive: string }> {
+  const world = new RestoreWorld();
+  worlds.push(world);
+  world.secrets.set('stack/shop PASSWORD', 'old secret');
+  world.sim.source.push({ ...FILES, 'stacks/shop/stack.yaml': stack });
+  const first = await world.sim.apply();
+  expect([...first!.failures.values()].map(String)).toEqual([]);
+  const archive = await world.archive('shop', {
+    volumes: { data: 'old data' },
+    left: ['cache'],
+    folders: { 'stacks/shop/conf': 'old conf' },
+    secrets: { PASSWORD: 'old secret' },
+    ...(change ? { change } : {}),
+  });
+  world.secrets.set('stack/shop PASSWORD', 'new secret');
+  world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:1') });
+  const second = await world.sim.apply();
+  expect([...second!.failures.values()].map(String)).toEqual([]);
+  world.data.set('shop_data', 'new data');
+  world.data.set('shop_cache', 'cache');
+  return { world, archive };
+}
+
+const planned = async (world: RestoreWorld, request: Partial<RestoreRequest> & { archive: string }) => {
+  const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', ...request }, never));
+  if (result.kind === 'wait') throw new Error(result.why);
+  return result.plan;
+};
+const run = (world: RestoreWorld, plan: RestorePlan, id = 'r1') =>
+  world.sim.run(restore(world.ctx, plan, { signal: never, backup: world.backup, id }));
+const getImage = (world: RestoreWorld, container: string): string => world.sim.world.container(container).spec.image;
+const hooks = (world: RestoreWorld, stack = 'shop') =>
+  world.sim.deps.store.runs({ stack, limit: 1 })[0]?.hooks?.map((hook) => hook.phase);
+const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
+
+function expectRestored(world: RestoreWorld, cache = 'cache'): void {
+  expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+  expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
+  expect(world.readMount('shop-web-1', '/cache')).toBe(cache);
+  expect(world.data.get('shop_cache')).toBe('cache');
+  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
+  expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
+  expect(world.data.get('shop_data')).toBe('new data');
+}
+function expectUnchanged(world: RestoreWorld): void {
+  expect(world.readMount('shop-web-1', '/data')).toBe('new data');
+  expect(world.readMount('shop-web-1', '/conf')).toBe('');
+  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
+  expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
+  expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
+  expect(getGeneration(world.sim.deps.store, 'shop')).toBeNull();
+}
+
+describe('a fleet secret in a restore', () => {
+  /** Archives a stack while the fleet secret has the value `old`. */
+  async function reader() {
+    const world = new RestoreWorld();
+    worlds.push(world);
+    world.secrets.set('fleet TOKEN', 'old');
+    const compose = COMPOSE.replace('PASSWORD: $PASSWORD', 'TOKEN: $TOKEN');
+    const stack = 'apiVersion: windlass/v1\nkind: Stack\ngroup: g\nvars: { TOKEN: "ref+vault://TOKEN" }\n';
+    world.sim.source.push({ 'stacks/shop/compose.yaml': compose, 'stacks/shop/stack.yaml': stack });
+    const first = await world.sim.apply();
+    expect([...first!.failures.values()].map(String)).toEqual([]);
+    const key = { scope: 'fleet', key: 'TOKEN' };
+    const sealed = await world.blob(Buffer.from(JSON.stringify([{ ...key, value: 'old' }])).toString('base64'));
+    const vault = { keys: [key], sealed, recipients: ['age1controller'] };
+    const archive = await world.archive('shop', { volumes: { data: 'old data' }, change: { vault, group: 'g' } });
+    return { world, archive };
+  }
+  const secretsOf = (world: RestoreWorld) => Object.fromEntries(world.secrets);
+  const itemOf = (world: RestoreWorld) => getRestoreRecord(world.sim.deps, 'r1')?.items['secret TOKEN'];
+
+  it.each<[string, Record<string, string>, Record<string, string>]>([
+    ['stays shared if it is unchanged', { 'fleet TOKEN': 'old' }, { 'fleet TOKEN': 'old' }],
+    ['is restored to the fleet scope if it is missing', {}, { 'fleet TOKEN': 'old' }],
+  ])('%s, so that later rotations reach the stack', async (_, now, after) => {
+    const { world, archive } = await reader();
+    world.secrets.clear();
+    for (const [key, value] of Object.entries(now)) world.secrets.set(key, value);
+    await run(world, await planned(world, { archive }));
+    expect(secretsOf(world)).toEqual(after);
+    expect(itemOf(world)).toBeUndefined();
+  });
+
+  it.each<[string, Record<string, string>]>([
+    ['the fleet', { 'fleet TOKEN': 'rotated' }],
+    ['its group', { 'fleet TOKEN': 'old', 'group/g TOKEN': 'nearer' }],
+    ['the stack itself', { 'fleet TOKEN': 'old', 'stack/shop TOKEN': 'nearest' }],
+  ])('is copied to the stack scope if %s has a different value', async (_, now) => {
+    const { world, archive } = await reader();
+    for (const [key, value] of Object.entries(now)) world.secrets.set(key, value);
+    const plan = await planned(world, { archive });
+    expect(plan.lines.join('\n')).toMatch(/secret TOKEN from fleet .*different value/);
+    await run(world, plan);
+    expect(secretsOf(world)).toEqual({ ...now, 'stack/shop TOKEN': 'old' });
+    expect(itemOf(world)).toMatch(/stack\/shop .*own copy.*fleet/);
+  });
+
+  it('keeps a concurrent rotation after a rollback', async () => {
+    const { world, archive } = await reader();
+    world.secrets.set('fleet TOKEN', 'rotated');
+    const plan = await planned(world, { archive });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    const put = world.secrets.set.bind(world.secrets);
+    world.secrets.set = (key, value) => {
+      // The operator rotates the secret again during the restore.
+      put('fleet TOKEN', 'rotated again');
+      return put(key, value);
+    };
+    await expect(run(world, plan)).rejects.toThrow('no');
+    expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'rotated again' });
+  });
+
+  it('that was missing keeps a value set by the operator after a rollback', async () => {
+    const { world, archive } = await reader();
+    world.secrets.clear();
+    const plan = await planned(world, { archive });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    const put = world.secrets.set.bind(world.secrets);
+    world.secrets.set = (key) => put(key, 'set by a person since');
+    await expect(run(world, plan)).rejects.toThrow('no');
+    expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'set by a person since' });
+    expect(itemOf(world)).toMatch(/changed in fleet/);
+  });
+
+  it.each(['before', 'after'] as const)(
+    'keeps a value set by the operator after a crash %s the vault write',
+    async (when) => {
+      const counting = await reader();
+      counting.world.secrets.clear();
+      const counted = await planned(counting.world, { archive: counting.archive });
+      const process = new CrashingProcess();
+      counting.world.restart(process);
+      await run(counting.world, counted);
+      const { world, archive } = await reader();
+      world.secrets.clear();
+      const plan = await planned(world, { archive });
+      world.restart(new CrashingProcess(process.callLog.indexOf('vault.put') + 1, when));
+      await expect(run(world, plan)).rejects.toThrow('the process');
+      expect(secretsOf(world)).toEqual(when === 'before' ? {} : { 'fleet TOKEN': 'old' });
+      world.secrets.set('fleet TOKEN', 'set by a person');
+      world.restart();
+      await world.sim.run(resumeRestore(world.ctx, 'r1', { signal: never, backup: world.backup }));
+      expect(secretsOf(world)).toEqual({ 'fleet TOKEN': 'set by a person', 'stack/shop TOKEN': 'old' });
+      expect(itemOf(world)).toMatch(/stack\/shop .*own copy/);
+    },
+  );
+});
+
+describe('backup settings after a restore', () => {
+  const withBackupSettings = (backup: string) => ({ 'stacks/shop/stack.yaml': `${STACK}${backup}` });
+
+  it('come from git if git declares the stack', async () => {
+    const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars: { PASSWORD: '@secret!' } };
+    const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
+    await run(world, await planned(world, { archive, safety: 'none' }));
+    // The stack stays at the archived revision. Only the settings come from the newer commit.
+    const running = world.sim.deps.store.applied('shop')?.revision;
+    const backUp = () => world.sim.run(backup(world.ctx, 'shop', { signal: never }));
+    const { archive: archiveId } = await backUp();
+    const read = readManifest((await world.archives.manifest(archiveId)).bytes);
+    if (read.kind !== 'archive') throw new Error('no archive');
+    expect(read.manifest.payloads.map(({ format }) => format)).not.toContain('tar');
+
+    const tip = world.sim.source.push(
+      withBackupSettings('backup: { schedule: "0 3 * * *", keep: { last: 1 }, restic: [data] }\n'),
+    );
+    expect(world.sim.deps.store.applied('shop')?.revision).toBe(running);
+    expect((await faultOf(backUp())).code).toBe('REPOSITORY_REFUSED');
+    const snapshot = await world.ctx.reader.read(tip);
+    await isBackupDue(world.ctx, snapshot, 'shop');
+    expect(getBackupStatus(world.ctx, 'shop')?.schedule).toBe('0 3 * * *');
+    const verdicts = await new ArchiveCatalog(world.sim.deps).prune(snapshot, 'shop', false);
+    expect(verdicts.some(({ why }) => why.join().includes('last'))).toBe(true);
+  });
+
+  it('come from the deployed revision if git no longer declares the stack', async () => {
+    const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars: { PASSWORD: '@secret!' } };
+    const { world, archive } = await deployShop({ spec: { ...spec, backup: { restic: ['data'] } } });
+    await run(world, await planned(world, { archive, safety: 'none' }));
+    world.sim.source.push({ 'stacks/shop/stack.yaml': null, 'stacks/shop/compose.yaml': null });
+    const fault = await faultOf(world.sim.run(backup(world.ctx, 'shop', { signal: never })));
+    expect(fault.code).toBe('REPOSITORY_REFUSED');
+  });
+});
+
+describe('a restore in place', () => {
+  it('checks free space on the volume disk, the folder disk and a shared disk', async () => {
+    const { world, archive } = await deployShop();
+    const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
+    const reads = vi.spyOn(world.archives, 'verify');
+    // The archive has one volume and one folder of ten bytes each.
+    for (const [volumes, folders, full] of [
+      [disk('a', 9), disk('b', 1e9), 'a'],
+      [disk('a', 1e9), disk('b', 9), 'b'],
+      [disk('a', 19), disk('a', 19), 'a'],
+      [null, disk('b', 9), 'b'],
+    ] as const) {
+      Object.assign(world.disks, { volumes, folders });
+      expect(await faultOf(planned(world, { archive }))).toMatchObject({
+        code: 'PAYLOAD_NO_SPACE',
+        message: expect.stringContaining(`/disk/${full}`),
+      });
+    }
+    // A blocked request is planned on every poll, so it must not read the whole archive.
+    expect(reads).not.toHaveBeenCalled();
+    for (const [volumes, folders] of [
+      [disk('a', 10), disk('b', 10)],
+      [disk('a', 20), disk('a', 20)],
+    ] as const) {
+      Object.assign(world.disks, { volumes, folders });
+      expect((await planned(world, { archive })).target).toBe('shop');
+    }
+  });
+
+  it('checks a disk that is mounted at the stack directory', async () => {
+    const { world, archive } = await deployShop();
+    const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
+    Object.assign(world.disks, { volumes: disk('a', 1e9), folders: disk('b', 1e9) });
+    const folder = join(world.sim.deps.settings.stateDir, 'stacks', 'shop');
+    world.mounted.set(folder, disk('c', 9));
+    expect(await faultOf(planned(world, { archive }))).toMatchObject({
+      code: 'PAYLOAD_NO_SPACE',
+      message: expect.stringContaining('/disk/c'),
+    });
+    world.mounted.set(folder, disk('c', 10));
+    Object.assign(world.disks, { folders: disk('b', 0) });
+    expect((await planned(world, { archive })).target).toBe('shop');
+  });
+
+  it('counts the safety archive if it goes to the same disk', async () => {
+    const { world, archive } = await deployShop();
+    const mib = 1024 * 1024;
+    const disk = (id: string, freeBytes: number) => ({ id, path: `/disk/${id}`, freeBytes });
+    const directory = '/srv/archives';
+    const archives = { ...world.sim.deps.archives!, directory };
+    const sizes: Record<string, number | null> = {};
+    const payloads = Object.assign(Object.create(world.sim.deps.payloads!) as Payloads, {
+      volumeSizeBytes: async (name: string) => sizes[name] ?? null,
+    });
+    const ctx = new OperationContext({ ...world.sim.deps, archives, payloads });
+    const plan = (safety: 'archive' | 'none') =>
+      world.sim.run(planRestore(ctx, { stack: 'shop', archive, safety }, never));
+    Object.assign(world.disks, { volumes: disk('a', 3 * mib), folders: disk('b', 1e9) });
+    world.mounted.set(directory, disk('a', 3 * mib));
+    sizes['shop_data'] = 3 * mib;
+    expect(await faultOf(plan('archive'))).toMatchObject({
+      code: 'PAYLOAD_NO_SPACE',
+      data: { neededBytes: 3 * mib + 10, freeBytes: 3 * mib },
+    });
+    expect((await plan('none')).kind).toBe('plan');
+    // An unknown size gives a warning. A store on another disk is not counted.
+    const spaceWarning = /safety archive of shop/;
+    const linesOf = async () => {
+      const result = await plan('archive');
+      return result.kind === 'plan' ? result.plan.lines.filter((line) => spaceWarning.test(line)) : null;
+    };
+    sizes['shop_data'] = null;
+    sizes['shop_cache'] = 0;
+    expect(await linesOf()).toEqual([expect.stringMatching(/size of shop_data$/)]);
+    sizes['shop_data'] = 3 * mib;
+    world.mounted.set(directory, disk('d', 0));
+    expect(await linesOf()).toEqual([]);
+    world.mounted.set(directory, disk('a', 3 * mib));
+    // An invalid backup.yaml gives a warning too.
+    const { manifest } = await readArchive(archives, archive);
+    const checkSpace = () => world.sim.run(checkRestoreSpace(ctx, [{ manifest, target: 'shop', safety: true }], never));
+    await expect(checkSpace()).rejects.toMatchObject({ code: 'PAYLOAD_NO_SPACE' });
+    const snapshot = await ctx.reader.read(world.sim.deps.store.applied('shop')!.revision);
+    const app = { name: 'shop', directory: 'apps/shop', texts: { 'backup.yaml': 'kind: [' } };
+    const invalid = { ...snapshot.fleet.stacks.get('shop')!, layout: { kind: 'app', app } } as unknown as LoadedStack;
+    ctx.reader.read = async () => ({ ...snapshot, fleet: { ...snapshot.fleet, stacks: new Map([['shop', invalid]]) } });
+    expect(await checkSpace()).toEqual([expect.stringMatching(spaceWarning)]);
+  });
+
+  it('checks the store disk only if the store is local and the engine disk is not visible', async () => {
+    const { world, archive } = await deployShop();
+    const archives = { ...world.sim.deps.archives!, store: world.archives };
+    const full = new Proxy(world.archives, {
+      get: (target, name) => {
+        if (name === 'freeBytes') return async () => 5;
+        const value = Reflect.get(target, name) as unknown;
+        return typeof value === 'function' ? value.bind(target) : value;
+      },
+    });
+    const plannedOn = (isRemote: boolean) =>
+      planRestore(
+        new OperationContext({ ...world.sim.deps, archives: { ...archives, store: full, isRemote } }),
+        { stack: 'shop', archive },
+        never,
+      );
+    expect((await faultOf(world.sim.run(plannedOn(false)))).code).toBe('ARCHIVE_NO_SPACE');
+    expect((await world.sim.run(plannedOn(true))).kind).toBe('plan');
+    world.disks.volumes = { id: 'a', path: '/a', freeBytes: 1e9 };
+    expect((await world.sim.run(plannedOn(false))).kind).toBe('plan');
+  });
+
+  it('is planned without side effects, and the plan describes the changes', async () => {
+    const { world, archive } = await deployShop();
+    world.sim.world.clearCalls();
+    const process = new CrashingProcess();
+    world.restart(process);
+    const plan = await planned(world, { archive });
+    expect(world.sim.world.mutatingCalls()).toEqual([]);
+    expect(process.callLog.filter((call) => !/putResolved|putValue/.test(call))).toEqual([]);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
+    const description = plan.lines.join('\n');
+    expect(description).toMatch(/boots once: its data is files/);
+    expect(description).toMatch(/volume shop_data \(up to 3\.0 MiB\) is replaced.*discarded/);
+    expect(description).toMatch(/volume shop_cache .*unchanged/);
+    expect(description).toMatch(/secret PASSWORD of stack\/shop/);
+    expect(description).toMatch(/git differs: web image: windlass-test\/busybox:1 → windlass-test\/web:1/);
+    expect(description).not.toMatch(/git differs: web environment/);
+    // Generation paths are not a difference from git.
+    expect(description).not.toMatch(/git differs: .*(?:generation|tree)/);
+    expect(JSON.stringify(plan)).not.toMatch(/old secret|new secret/);
+    expect(plan.commit).toBe((await planned(world, { archive })).commit);
+  });
+
+  it('restores data, files and secrets, keeps the replaced data and holds the stack', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive });
+    await run(world, plan);
+    expectRestored(world);
+    expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
+    expect(world.sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
+    expect(world.safety).toEqual(['shop']);
+    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toEqual(
+      ['shop_data', join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf')].sort(),
+    );
+    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({ phase: 'done', vaultBefore: null });
+    // The hold lasts until the stack's declaration changes.
+    const holds = world.sim.deps.store.holds('shop');
+    const declared = async () =>
+      (await world.ctx.reader.read(await world.sim.source.fetch())).fleet.stacks.get('shop')!;
+    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())?.kind).toBe('held');
+    world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
+    expect(selectActiveHold(await declared(), holds, world.sim.clock.nowMs())).toBeNull();
+    // The new declaration is then deployed on the restored data.
+    const after = await world.sim.apply();
+    expect([...after!.failures.values()].map(String)).toEqual([]);
+    expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+    expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:2');
+    expect(await world.sim.apply()).toBeNull();
+  });
+
+  it('leaves a revision that another process can resolve', async () => {
+    const { world, archive } = await deployShop();
+    await run(world, await planned(world, { archive }));
+    world.restart();
+    const applied = world.sim.deps.store.applied('shop')!;
+    const subject = await world.sim.run(loadDeployedSubject(world.ctx, applied, never));
+    expect(subject.resolved.desired.digest).toBe(applied.desired.digest);
+    expect(subject.resolved.desired.volumes.map((volume) => volume.name)).toEqual(['shop_cache', 'shop_data_g1']);
+  });
+
+  it('follows git on request and can be repeated', async () => {
+    const { world, archive } = await deployShop();
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the request format
+    await run(world, await planned(world, { archive, then: 'follow-git', safety: 'none' }));
+    expectRestored(world);
+    expect(world.safety).toEqual([]);
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
+    world.data.set('shop_data_g1', 'written since');
+    const again = await planned(world, { archive });
+    expect(again.lines.join('\n')).not.toMatch(/git differs: .*(?:generation|tree)/);
+    await run(world, again, 'r2');
+    expect(world.readMount('shop-web-1', '/data')).toBe('old data');
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1', 'shop_data_g2']);
+    const pins = () => [...world.sim.deps.store.values('archive-pin/').values()];
+    expect(pins()).toContain('safety archive of the restore r2');
+    // After the grace period, only the volumes in use remain.
+    await world.sim.clock.advance(8 * 24 * 60 * 60_000);
+    await world.sim.run(removeExpiredData(world.ctx, never));
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data_g2']);
+    expect(listRetainedData(world.sim.deps.store)).toEqual([]);
+    expect(pins()).toEqual(['the stack shop is restored from it']);
+  });
+
+  it('never touches the live folder when a folder-only archive is restored twice', async () => {
+    const world = new RestoreWorld();
+    worlds.push(world);
+    const text = 'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [./conf:/conf]\n';
+    world.sim.source.push({ 'stacks/shop/compose.yaml': text });
+    await world.sim.apply();
+    const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
+    await run(world, await planned(world, { archive }));
+    expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
+    const live = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
+    expect(existsSync(live)).toBe(true);
+    await run(world, await planned(world, { archive, safety: 'none' }), 'r2');
+    expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
+    expect(Object.values(getGeneration(world.sim.deps.store, 'shop')!.folders)).toEqual([
+      '.generation-2/stacks/shop/conf',
+    ]);
+    // The replaced folder is retained like a volume.
+    expect(existsSync(live)).toBe(true);
+    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toContain(live);
+  });
+
+  it('spares an unlisted generation folder, and an old folder with a live mount inside', async () => {
+    const world = new RestoreWorld();
+    worlds.push(world);
+    const text =
+      'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [./conf:/conf, ./conf/media:/media]\n';
+    world.sim.source.push({ 'stacks/shop/compose.yaml': text });
+    await world.sim.apply();
+    const folders = ['.generation-1/stacks/shop/conf/rows', 'stacks/shop/conf/media'].map((path) =>
+      join(world.sim.dir, 'stacks/shop/tree', path),
+    );
+    for (const folder of folders) mkdirSync(folder, { recursive: true });
+    const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
+    await run(world, await planned(world, { archive }));
+    await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    await removeExpiredData(world.ctx, never);
+    expect(folders.filter((folder) => existsSync(folder))).toEqual(folders);
+  });
+
+  it('cannot be resumed while it is running in this process', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive });
+    const backup = async (stack: string, purpose: 'safety') => {
+      const again = resumeRestore(world.ctx, 'r1', { signal: never, backup: world.backup });
+      expect((await faultOf(again)).code).toBe('LOCK_HELD');
+      expect(purpose).toBe('safety');
+      return world.backup(stack);
+    };
+    await world.sim.run(restore(world.ctx, plan, { signal: never, backup, id: 'r1' }));
+    expectRestored(world);
+  });
+
+  it('has its record deleted after 90 days, unless it is unfinished or has retained data', async () => {
+    const { world } = await deployShop();
+    const { store } = world.sim.deps;
+    const nowMs = world.sim.clock.nowMs();
+    for (const [id, endedAtMs] of [
+      ['old', nowMs],
+      ['open', 0],
+      ['needed', nowMs],
+    ] as const)
+      store.putValue(`restore/${id}`, { id, endedAtMs, startedAtMs: 1, plan: { target: 'shop' } });
+    putRetainedData(store, {
+      kind: 'volume',
+      name: 'v',
+      stack: 'shop',
+      restore: 'needed',
+      sinceMs: 1,
+      untilMs: Number.MAX_SAFE_INTEGER,
+    });
+    await world.sim.run(removeExpiredData(world.ctx, never));
+    expect([...store.values('restore/').keys()]).toEqual(['restore/needed', 'restore/old', 'restore/open']);
+    await world.sim.clock.advance(91 * 86_400_000);
+    await world.sim.run(removeExpiredData(world.ctx, never));
+    expect([...store.values('restore/').keys()]).toEqual(['restore/needed', 'restore/open']);
+  });
+
+  it('never removes live data, even if it is listed as expired', async () => {
+    const { world, archive } = await deployShop();
+    await run(world, await planned(world, { archive }));
+    const { store } = world.sim.deps;
+    const listed = { stack: 'shop', restore: 'r0', sinceMs: 0, untilMs: 1 } as const;
+    for (const name of ['shop_data_g1', 'shop_cache']) putRetainedData(store, { kind: 'volume', name, ...listed });
+    const folder = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
+    putRetainedData(store, { kind: 'folder', name: folder, ...listed });
+    for (const container of world.sim.world.containersOf('shop')) world.sim.world.remove(container.name);
+    expect(await world.sim.run(removeExpiredData(world.ctx, never))).toEqual([]);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1']);
+    expect(existsSync(folder)).toBe(true);
+    // Without applied state, any of the copies could be the live one.
+    store.deleteApplied('shop');
+    await world.sim.clock.advance(8 * 24 * 60 * 60_000);
+    expect(await world.sim.run(removeExpiredData(world.ctx, never))).toEqual([]);
+  });
+
+  it('rolls back data, files and secrets if the deploy fails', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    expect((await faultOf(run(world, plan))).message).toBe('no');
+    expectUnchanged(world);
+    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({
+      phase: 'failed',
+      fault: { code: 'COMPOSE_FAILED' },
+    });
+    expect(getRestoreRecord(world.sim.deps, 'r1')?.items).toMatchObject({
+      shop: expect.stringContaining('rolled back'),
+      'volume shop_data_g1': expect.stringContaining('removed'),
+    });
+    expect(world.sim.deps.store.holds('shop')).toEqual([]);
+    expect(await world.sim.apply()).toBeNull();
+  });
+
+  it('rolls back when it is cancelled', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive });
+    const abort = new AbortController();
+    const backup = async () => {
+      abort.abort();
+      return 'a'.repeat(64);
+    };
+    const work = restore(world.ctx, plan, { signal: abort.signal, backup, id: 'r1' });
+    expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
+    expectUnchanged(world);
+  });
+
+  it('is refused when the stack was changed since it was planned', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive });
+    world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:2') });
+    await world.sim.apply();
+    expect((await faultOf(run(world, plan))).code).toBe('PLAN_STALE');
+  });
+});
+
+describe('a restore to another name', () => {
+  it('runs alongside the original on its own ports and is removed completely on failure', async () => {
+    const { world, archive } = await deployShop();
+    const plan = await planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } });
+    expect(plan.lines.join('\n')).toMatch(/shop2 is not deployed.*git does not declare shop2/s);
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await faultOf(run(world, plan));
+    expect(world.sim.world.containersOf('shop2')).toEqual([]);
+    expect(world.secrets.has('stack/shop2 PASSWORD')).toBe(false);
+    expect(world.sim.deps.store.applied('shop2')).toBeNull();
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
+    await run(world, await planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }), 'r2');
+    expect(world.readMount('shop2-web-1', '/data')).toBe('old data');
+    expect(world.readMount('shop2-web-1', '/conf')).toBe('old conf');
+    expect(world.sim.world.container('shop2-web-1').spec.ports.map((port) => port.published)).toEqual([8081]);
+    expect(world.secrets.get('stack/shop2 PASSWORD')).toBe('old secret');
+    expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
+    expect(world.readMount('shop-web-1', '/data')).toBe('new data');
+    expect(hooks(world, 'shop2')).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
+    // Git never declared the copy, so it must not be pruned.
+    expect(world.sim.deps.store.applied('shop2')?.prune).toBe(false);
+  });
+
+  it('keeps its requested ports when it is backed up and restored again', async () => {
+    const { world, archive: first } = await deployShop();
+    await run(world, await planned(world, { archive: first, target: 'shop2', ports: { web: ['127.0.0.1:8081:80'] } }));
+    const { archive } = await world.sim.run(backup(world.ctx, 'shop2', { signal: never }));
+    const portsOf = (stack: string) => world.sim.world.container(`${stack}-web-1`).spec.ports;
+    await run(world, await planned(world, { archive, stack: 'shop2' }), 'r2');
+    expect(portsOf('shop2')).toMatchObject([{ hostIp: '127.0.0.1', published: 8081, target: 80 }]);
+    expect(getRestoreRecord(world.sim.deps, 'r2')?.items['beside its archive']).toMatch(/none differs/);
+    await run(
+      world,
+      await planned(world, { archive, stack: 'shop2', target: 'shop3', ports: { web: ['8082'] } }),
+      'r3',
+    );
+    expect(portsOf('shop3')).toMatchObject([{ hostIp: '127.0.0.1', published: 8082, target: 80 }]);
+  });
+
+  it('requires its providers unless their plugs are skipped', async () => {
+    const { world, archive } = await deployShop({ integrate: { db: { provider: 'pg', app: 'postgres' } } });
+    const fault = await faultOf(planned(world, { archive }));
+    expect(fault).toMatchObject({
+      code: 'NOT_FOUND',
+      data: { plug: 'db', provider: 'pg' },
+      message: expect.stringContaining('postgres'),
+    });
+    expect((await planned(world, { archive, skipIntegration: ['db'] })).target).toBe('shop');
+  });
+
+  it('rejects a port conflict during planning', async () => {
+    const { world, archive } = await deployShop();
+    world.sim.world.addExternalContainer('other', { publishedPort: 8081 });
+    const fault = await faultOf(planned(world, { archive, target: 'shop2', ports: { web: ['8081:80'] } }));
+    expect(fault.code).toBe('PORT_TAKEN');
+  });
+});
+
+it('restores a stopped stack with a missing volume and folder, after archiving the remaining data', async () => {
+  const { world, archive } = await deployShop();
+  const { store } = world.sim.deps;
+  store.putHold('shop', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+  for (const { id } of world.sim.world.containersOf('shop')) world.sim.world.remove(id);
+  world.sim.world.engine.removeVolume('shop_data');
+  const notes: string[] = [];
+  const options = buildRestoreOptions(world.ctx, { signal: never, note: (line) => void notes.push(line) }, 'test');
+  await world.sim.run(restore(world.ctx, await planned(world, { archive }), options));
+  expect(notes.filter((line) => /^(not backed up|reading)/.test(line))).toEqual([
+    expect.stringMatching(/volume shop_data does not exist/),
+    expect.stringMatching(/folder stacks\/shop\/conf does not exist/),
+    'reading volume cache',
+  ]);
+  expect([world.readMount('shop-web-1', '/data'), store.holds('shop').map(({ kind }) => kind)]).toEqual([
+    'old data',
+    ['held'],
+  ]);
+});
+
+describe('a restored stack whose state was lost', () => {
+  async function restored(): Promise<{ world: RestoreWorld; archive: string }> {
+    const { world, archive } = await deployShop();
+    await run(world, await planned(world, { archive }));
+    await world.sim.apply();
+    world.data.set('shop_data_g1', 'written since');
+    return { world, archive };
+  }
+  function loseState(world: RestoreWorld): void {
+    for (const ending of ['', '-wal', '-shm']) rmSync(join(world.sim.dir, `windlass.db${ending}`), { force: true });
+    world.restart();
+    expect(world.sim.deps.store.applied('shop')).toBeNull();
+  }
+
+  it('keeps its volumes and folders through the next deploy', async () => {
+    const { world } = await restored();
+    loseState(world);
+    world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE });
+    await world.sim.apply();
+    expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
+    expect([world.readMount('shop-web-1', '/data'), world.readMount('shop-web-1', '/conf')]).toEqual([
+      'written since',
+      'old conf',
+    ]);
+  });
+
+  it('keeps its newest volumes when the containers are gone too', async () => {
+    const { world, archive } = await restored();
+    await run(world, await planned(world, { archive }), 'r2');
+    await world.sim.apply();
+    world.data.set('shop_data_g2', 'newest');
+    world.sim.world.remove('shop-web-1');
+    loseState(world);
+    await world.sim.apply();
+    expect(world.readMount('shop-web-1', '/data')).toBe('newest');
+  });
+
+  it('is not overwritten by the next restore', async () => {
+    const { world } = await deployShop();
+    const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
+    await run(world, await planned(world, { archive }));
+    loseState(world);
+    await expect(planned(world, { archive })).rejects.toThrow('--safety none');
+    expect((await planned(world, { archive, safety: 'none' })).folders).toMatchObject([
+      { to: '.generation-2/stacks/shop/conf' },
+    ]);
+  });
+
+  it('is not inferred from a volume name that only looks like a generation', async () => {
+    const { world } = await deployShop();
+    for (const name of ['shop_data_g1', 'another']) {
+      world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('data: {}', `data: { name: ${name} }`) });
+      await world.sim.apply();
+    }
+    expect(volumes(world)).toContain('another');
+  });
+
+  it.each(['container shop-web-1', 'volume shop_'])(
+    'gets no new password while its %s exists and the vault is lost too',
+    async (older) => {
+      const { world } = await restored();
+      if (older.startsWith('volume')) world.sim.world.remove('shop-web-1');
+      loseState(world);
+      world.secrets.clear();
+      expect(await world.sim.evaluate()).toMatchObject([
+        { kind: 'refused', fault: { code: 'VAULT_SECRET_LOST', message: expect.stringContaining(older) } },
+      ]);
+      world.secrets.set('stack/shop PASSWORD', 'old secret');
+      expect([...(await world.sim.apply())!.failures.values()].map(String)).toEqual([]);
+    },
+  );
+});
+
+const APPS = {
+  'apps/pg/app.yaml': `apiVersion: windlass/v1
+kind: App
+version: "15"
+vars: { password: { secret: true } }
+provides: { sql: { host: "{{ stack.name }}", password: "{{ vars.password }}" } }
+`,
+  'apps/pg/compose.yaml':
+    'services: { pg: { image: windlass-test/busybox:1, environment: { P: "{{ vars.password }}" } } }\n',
+  'apps/site/app.yaml': `apiVersion: windlass/v1
+kind: App
+version: "1"
+vars: { title: { default: plain }, key: { secret: true } }
+plugs: { db: { interface: sql } }
+`,
+  'apps/site/compose.yaml': `services:
+  site:
+    image: windlass-test/busybox:1
+    environment: { HOST: "{{ plugs.db.host }}", PASSWORD: "{{ plugs.db.password }}", TITLE: "{{ vars.title }}", KEY: "{{ vars.key }}" }
+    volumes: ["data:/data"]
+volumes: { data: {} }
+`,
+  'stacks/pg.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\n',
+  'stacks/pg2.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\n',
+  'stacks/site.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\nintegrate: { db: pg }\n',
+};
+
+describe('a restore of an app', () => {
+  const resolvedOf = async (world: RestoreWorld, name: string) => {
+    const subject = await world.sim.run(loadDeployedSubject(world.ctx, world.sim.deps.store.applied(name)!, never));
+    const { text } = await subject.resolved.model(never);
+    return JSON.parse(text).services.site.environment as Record<string, string>;
+  };
+
+  it('renders the archived app with its archived secrets and the current providers', async () => {
+    const world = new RestoreWorld();
+    worlds.push(world);
+    world.sim.source.push(APPS);
+    const first = await world.sim.apply();
+    expect([...first!.failures.values()].map(String)).toEqual([]);
+    const key = world.secrets.get('stack/site key')!;
+    const archive = await world.archive('site', { volumes: { data: 'old data' }, secrets: { key } });
+    // Upgrade the app and rotate its secret after the backup.
+    world.secrets.set('stack/site key', 'another');
+    world.sim.source.push({
+      'apps/site/app.yaml': APPS['apps/site/app.yaml']
+        .replace('"1"', '"2"')
+        .replace('default: plain', 'default: fancy'),
+    });
+    await world.sim.apply();
+    await run(world, await planned(world, { stack: 'site', archive }));
+    const password = world.secrets.get('stack/pg password');
+    expect(await resolvedOf(world, 'site')).toEqual({ HOST: 'pg', PASSWORD: password, TITLE: 'plain', KEY: key });
+    expect(world.readMount('site-site-1', '/data')).toBe('old data');
+    expect([...world.secrets.keys()].sort()).toEqual(['stack/pg password', 'stack/pg2 password', 'stack/site key']);
+
+    const request = { stack: 'site', target: 'site2', archive, integrate: { db: 'pg2' }, vars: { title: 'mine' } };
+    await run(world, await planned(world, request), 'r2');
+    expect(await resolvedOf(world, 'site2')).toEqual({
+      HOST: 'pg2',
+      PASSWORD: world.secrets.get('stack/pg2 password'),
+      TITLE: 'mine',
+      KEY: key,
+    });
+    expect(world.secrets.get('stack/site2 key')).toBe(key);
+
+    world.sim.source.push({ 'stacks/pg.yaml': null, 'stacks/site.yaml': null });
+    world.sim.deps.store.deleteApplied('pg');
+    const fault = await faultOf(planned(world, { stack: 'site', target: 'site3', archive }));
+    expect(fault).toMatchObject({ code: 'NOT_FOUND', data: { provider: 'pg' } });
+    const skipped = planned(world, { stack: 'site', target: 'site3', archive, skipIntegration: ['db'] });
+    expect((await faultOf(skipped)).code).toBe('ARCHIVE_INVALID');
+  });
+});
+
+describe('an unusable or incomplete archive', () => {
+  it('is rejected if it is missing, damaged or belongs to another stack', async () => {
+    const { world, archive } = await deployShop();
+    expect((await faultOf(planned(world, { archive, stack: 'blog' }))).code).toBe('USAGE');
+    expect((await faultOf(planned(world, { archive: 'f'.repeat(64) }))).code).toBe('ARCHIVE_MISSING');
+    const { writeFileSync, readdirSync } = await import('node:fs');
+    const blobs = join(world.sim.dir, 'archives/blobs/sha256');
+    const [folder = ''] = readdirSync(blobs);
+    const [name = ''] = readdirSync(join(blobs, folder));
+    writeFileSync(join(blobs, folder, name), 'x');
+    expect((await faultOf(planned(world, { archive }))).code).toBe('ARCHIVE_DAMAGED');
+  });
+
+  it('from an older version is completed from git, and the plan reports that', async () => {
+    const { world } = await deployShop();
+    const archive = await world.archive('shop', {
+      volumes: { data: 'older data' },
+      without: ['spec', 'vars', 'files', 'layout', 'boot', 'replicas'],
+    });
+    const plan = await planned(world, { archive });
+    expect(plan.lines.join('\n')).toMatch(/`files`.*current declaration of stack shop/);
+    expect(plan.boot.kind).toBe('double');
+    await run(world, plan);
+    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
+  });
+});
+
+describe('an archive with unlisted or unmounted payloads', () => {
+  it('restores every volume payload even without a `volumes` field', async () => {
+    const { world } = await deployShop();
+    const archive = await world.archive('shop', {
+      volumes: { data: 'older data', cache: 'older cache' },
+      without: ['volumes'],
+    });
+    const plan = await planned(world, { archive });
+    expect(plan.lines).toContainEqual(expect.stringMatching(/`volumes`.*`local`/));
+    await run(world, plan);
+    expect(world.readMount('shop-web-1', '/data')).toBe('older data');
+    expect(world.readMount('shop-web-1', '/cache')).toBe('older cache');
+  });
+
+  it('is rejected without a `volumes` field if a first boot could mount a live volume', async () => {
+    const { world } = await deployShop();
+    const archive = await world.archive('shop', {
+      volumes: { data: 'older data' },
+      without: ['volumes'],
+      change: DOUBLE,
+    });
+    const fault = await faultOf(planned(world, { archive }));
+    expect(fault).toMatchObject({ code: 'ARCHIVE_INVALID', data: { volume: 'cache' } });
+  });
+
+  it.each([
+    ['the project folder', { folders: { '.': 'all of it' } }, '.'],
+    ['an unmounted folder', { folders: { 'stacks/shop/gone': 'lost' } }, 'stacks/shop/gone'],
+    ['an undeclared volume', { volumes: { data: 'old', gone: 'lost' } }, 'gone'],
+    ['an undeclared, unlisted volume', { volumes: { gone: 'lost' }, without: ['volumes' as const] }, 'gone'],
+  ])('is rejected during planning: %s', async (_, content, name) => {
+    const { world } = await deployShop();
+    const archive = await world.archive('shop', { volumes: { data: 'old' }, ...content });
+    const fault = await faultOf(planned(world, { archive }));
+    expect(fault.code).toBe('ARCHIVE_INVALID');
+    expect(fault.data).toEqual({ payload: name });
+    expectUnchanged(world);
+  });
+});
+
+const DOUBLE = { boot: { kind: 'double' as const, why: 'its jobs rebuild data' }, restoreJobs: ['say'] };
+
+describe('a restore with two boots', () => {
+  it('runs its jobs in an isolated first boot and then removes that stack', async () => {
+    const { world, archive } = await deployShop(DOUBLE);
+    const plan = await planned(world, { archive });
+    world.sim.world.clearCalls();
+    expect(plan.lines.join('\n')).toMatch(/volume cache .*created empty.*first boot and say/);
+    await run(world, plan);
+    expectRestored(world, '');
+    const ups = world.sim.world.calls.filter((call) => call.method === 'up').map((call) => call.target.split(':')[0]);
+    expect(ups[0]).toContain('shop-boot1');
+    expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_cache_g1', 'shop_data', 'shop_data_g1']);
+    expect(world.sim.deps.store.applied('shop-boot1')).toBeNull();
+    expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
+  });
+
+  it('leaves the live stack alone when the first boot fails', async () => {
+    const { world, archive } = await deployShop(DOUBLE);
+    const plan = await planned(world, { archive });
+    const before = world.sim.world.container('shop-web-1').id;
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    await faultOf(run(world, plan));
+    expectUnchanged(world);
+    expect(world.sim.world.container('shop-web-1').id).toBe(before);
+    expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
+  });
+});
+
+/** The number of crash points for each kind of restore. */
+const POINTS = 42;
+describe('a crash', async () => {
+  for (const [name, change] of [
+    ['one boot', {}],
+    ['two boots', DOUBLE],
+  ] as const) {
+    it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, async () => {
+      const counting = await deployShop(change, QUIET_STACK);
+      const process = new CrashingProcess();
+      const plan = await planned(counting.world, { archive: counting.archive });
+      counting.world.restart(process);
+      await run(counting.world, plan);
+      const all = crashPoints(process.callLog);
+      expect(all.length).toBeGreaterThanOrEqual(POINTS);
+      // Spread the points evenly, and alternate between crashing before and after the call.
+      const points = Array.from({ length: POINTS }, (_, index) => all[Math.floor((index * all.length) / POINTS)]!);
+      for (const [index, call] of points.entries()) {
+        const { world, archive } = await deployShop(change, QUIET_STACK);
+        const again = await planned(world, { archive });
+        const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
+        world.restart(crashing);
+        await run(world, again).then(
+          () => {},
+          () => {},
+        );
+        world.restart();
+        for (const { id } of listUnfinishedRestores(world.sim.deps))
+          await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch((error) => {
+            throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
+          });
+        const record = getRestoreRecord(world.sim.deps, 'r1');
+        try {
+          if (record) {
+            expect(record.phase).toBe('done');
+            expectRestored(world, 'boot' in change ? '' : 'cache');
+          } else expectUnchanged(world);
+          expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
+          expect(world.sim.deps.store.attempt('shop')).toBeNull();
+        } catch (error) {
+          throw new Error(`at ${call} of ${process.calls} (${crashing.callLog.at(-1)})`, { cause: error });
+        }
+        worlds.splice(worlds.indexOf(world), 1);
+        world.dispose();
+      }
+    }, 600_000);
+  }
+
+  it('during a rollback never mixes old and new data', async () => {
+    const failing = async (crashing: CrashingProcess) => {
+      const { world, archive } = await deployShop({}, QUIET_STACK);
+      const plan = await planned(world, { archive });
+      world.restart(crashing);
+      world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+      await run(world, plan).catch(() => {});
+      return world;
+    };
+    const counting = new CrashingProcess();
+    await failing(counting);
+    const from = counting.callLog.indexOf('runtime.up') + 1;
+    expect(from).toBeGreaterThan(20);
+    const points = crashPoints(counting.callLog).filter((call) => call >= from);
+    for (const [index, call] of points.entries()) {
+      const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
+      const world = await failing(crashing);
+      world.restart();
+      for (const { id } of listUnfinishedRestores(world.sim.deps))
+        await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch(() => {});
+      const record = getRestoreRecord(world.sim.deps, 'r1');
+      try {
+        // If the crash came before the failure was recorded, the resumed restore continues.
+        if (record?.phase === 'done') expectRestored(world);
+        else {
+          expect(record?.phase).toBe('failed');
+          expectUnchanged(world);
+        }
+      } catch (error) {
+        throw new Error(`at ${call} (${crashing.callLog.at(-1)})`, { cause: error });
+      }
+      worlds.splice(worlds.indexOf(world), 1);
+      world.dispose();
+    }
+  }, 600_000);
+});

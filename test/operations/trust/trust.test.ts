@@ -1,0 +1,2031 @@
+// Tests request authorisation and execution with real signed commits, a real ledger and a simulated engine.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { openSource } from '../../../src/adapters/git/git-source.ts';
+import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
+import { Controller } from '../../../src/controller/controller.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { formatInstant } from '../../../src/core/spec/kinds/request.ts';
+import { formatStatement, type StatementType } from '../../../src/core/trust/statement.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import type { Dependencies } from '../../../src/operations/dependencies.ts';
+import { runRequests } from '../../../src/operations/requests/run-requests.ts';
+import { acceptRevision, checkAncestry } from '../../../src/operations/source/accept-revision.ts';
+import { checkRevisionSignatures } from '../../../src/operations/source/verify-revision.ts';
+import { checkTrustDocuments } from '../../../src/operations/trust/check-documents.ts';
+import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
+import { identifyCommitSigner, verifyDeploy } from '../../../src/operations/trust/verify-deploy.ts';
+import type { Payloads } from '../../../src/ports/payloads.ts';
+import { App } from '../../../src/surface.ts';
+import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
+import { memoryFolder } from '../../sim/memory-folder.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const FLEET = 'fleet-0001';
+const REF = 'refs/heads/main';
+const HOUR = 3_600_000;
+
+/** The keys are generated once, and each fleet gets a copy. */
+let keys = '';
+beforeAll(() => {
+  keys = mkdtempSync(join(memoryFolder(), 'wlt-keys-'));
+  for (const name of ['anna', 'bert', 'cleo', 'mallory'])
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', name, '-f', join(keys, name)]);
+});
+afterAll(() => rmSync(keys, { recursive: true, force: true }));
+
+class Fleet {
+  readonly sim = new SimEnvironment();
+  readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-trust-'));
+  readonly clone = join(this.dir, 'clone');
+  /** The controller fetches from the clone itself, so a commit acts as a push. A real push starts eight processes. */
+  readonly bare = join(this.clone, '.git');
+  readonly genesis: string;
+  readonly removed: string[] = [];
+  readonly #createdAt = new Map<string, string>();
+  readonly #closers: (() => unknown)[] = [];
+  /** Called in the middle of the removal of a volume. */
+  onRemove: (name: string) => void = () => {};
+  ctx: OperationContext;
+  /** How far the signers' clock is ahead of the controller's. */
+  aheadMs = 0;
+  #nonce = 0;
+
+  constructor(options: { readonly deploy?: 'none' | 'head' | 'all'; readonly minDelay?: string } = {}) {
+    execFileSync('git', ['init', '-q', '-b', 'main', '--template=', this.clone]);
+    for (const name of readdirSync(keys)) copyFileSync(join(keys, name), join(this.dir, name));
+    this.genesis = this.commit({ 'README.md': 'a fleet' });
+    this.commit({ 'trust/policy/v0001.yaml': this.policy(1, options.minDelay) });
+    this.ctx = this.open(options.deploy);
+  }
+
+  git(...args: string[]): string {
+    const date = `${Math.floor((this.sim.clock.nowMs() + this.aheadMs) / 1000)} +0000`;
+    return execFileSync(
+      'git',
+      [
+        ...['-c', 'user.name=T', '-c', 'user.email=t@example.org', '-c', 'gpg.format=ssh'],
+        ...['-c', 'maintenance.auto=false', ...args],
+      ],
+      {
+        cwd: this.clone,
+        encoding: 'utf8',
+        stdio: ['ignore', 'pipe', 'pipe'],
+        env: { ...process.env, GIT_COMMITTER_DATE: date, GIT_AUTHOR_DATE: date, GIT_CONFIG_GLOBAL: '/dev/null' },
+      },
+    ).trim();
+  }
+
+  policy(version: number, minDelay?: string, more = ''): string {
+    const key = (name: string) => readFileSync(join(this.dir, `${name}.pub`), 'utf8').trim();
+    const previous = version === 1 ? '' : `previous: ${this.subject(`trust/policy/v000${version - 1}.yaml`)}\n`;
+    return `apiVersion: windlass/v1
+kind: Policy
+version: ${version}
+${previous}fleet: ${FLEET}
+principals:
+${['anna', 'bert', 'cleo'].map((name) => `  ${name}: { ssh: ["${key(name)}"] }\n`).join('')}${more}admins: { members: [anna, bert], threshold: 2 }
+rules:
+  - operation: purge
+    stacks: ["*"]
+    requesters: [anna]
+    approvers: [bert, cleo]
+    threshold: 2
+${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks: ["*"], requesters: [anna] }
+`;
+  }
+
+  file(path: string): string {
+    return readFileSync(join(this.clone, path), 'utf8');
+  }
+
+  subject(path: string): string {
+    return createHash('sha256')
+      .update(readFileSync(join(this.clone, path)))
+      .digest('hex');
+  }
+
+  /** Commits the files, with a signature if `key` is given. */
+  commit(files: Readonly<Record<string, string>>, message = 'change', key?: string): string {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(this.clone, path)), { recursive: true });
+      writeFileSync(join(this.clone, path), text);
+    }
+    const paths = Object.keys(files);
+    if (paths.length > 0) this.git('add', ...paths);
+    const file = join(this.dir, 'message');
+    writeFileSync(file, message.endsWith('\n') ? message : `${message}\n`);
+    const sign = key ? [`-S${join(this.dir, key)}`] : ['--no-gpg-sign'];
+    this.git('commit', '-q', '--allow-empty', '--cleanup=verbatim', '-F', file, ...sign);
+    const branch = readFileSync(join(this.bare, 'HEAD'), 'utf8').slice('ref: '.length).trim();
+    const oid = readFileSync(join(this.bare, branch), 'utf8').trim();
+    if (branch !== REF) this.git('update-ref', REF, oid);
+    return oid;
+  }
+
+  message(
+    type: StatementType,
+    subject: string,
+    more: {
+      readonly fleet?: string;
+      readonly environment?: string;
+      readonly policy?: string;
+      readonly body?: string;
+    } = {},
+  ): string {
+    return formatStatement({
+      title: `${type} something`,
+      ...(more.body === undefined ? {} : { body: more.body }),
+      type,
+      fleet: more.fleet ?? FLEET,
+      ref: REF,
+      environment: more.environment ?? 'production',
+      subject,
+      policy: more.policy ?? this.subject('trust/policy/v0001.yaml'),
+      expiresMs: Math.floor((this.sim.clock.nowMs() + 24 * HOUR) / 1000) * 1000,
+      nonce: createHash('md5')
+        .update(`${this.#nonce++}`)
+        .digest('hex'),
+    });
+  }
+
+  request(
+    id: string,
+    key: string | null = 'anna',
+    volumes = 'all',
+    more: Parameters<Fleet['message']>[2] = {},
+  ): string {
+    const expires = formatInstant(Math.floor((this.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000);
+    const text = `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: ${volumes}\nreason: no longer needed ${id}\nexpires: ${expires}\n`;
+    const path = `requests/${id}.yaml`;
+    const subject = createHash('sha256').update(text).digest('hex');
+    this.commit({ [path]: text }, this.message('request', subject, more), key ?? undefined);
+    return subject;
+  }
+
+  approve(subject: string, key: string, more: Parameters<Fleet['message']>[2] = {}): string {
+    return this.commit({}, this.message('approve', subject, more), key);
+  }
+
+  open(deploy: 'none' | 'head' | 'all' = 'none'): OperationContext {
+    const { sim } = this;
+    const source = openSource({
+      spec: { name: 'main', url: this.bare, ref: 'main' },
+      mirrorDir: join(sim.dir, 'mirror.git'),
+      clock: sim.clock,
+      tags: true,
+    });
+    const ledger = openLedger({ directory: sim.dir, fleet: FLEET });
+    this.#closers.push(
+      () => source.close(),
+      () => ledger.close(),
+    );
+    const { volumes } = sim.world.engine;
+    const payloads = {
+      inspectVolume: async (name: string) =>
+        volumes.has(name) ? ({ name, createdAt: this.#createdAt.get(name) ?? 'first' } as never) : null,
+      volumeSizeBytes: async () => null,
+      removeVolume: async (name: string) => {
+        this.onRemove(name);
+        volumes.delete(name);
+        this.removed.push(name);
+      },
+    } as unknown as Payloads;
+    const anchor = {
+      fleetId: FLEET,
+      ref: REF,
+      genesis: this.genesis,
+      environment: 'production',
+      policySha256: this.subject('trust/policy/v0001.yaml'),
+      clockSkewMs: 300_000,
+      maxLifetimeMs: 30 * 24 * HOUR,
+    };
+    const revoked = join(this.dir, 'revoked');
+    const deps: Dependencies = {
+      ...sim.deps,
+      source,
+      payloads,
+      trust: {
+        deploy,
+        anchor,
+        ledger,
+        files: async () => (existsSync(revoked) ? { revoked: readFileSync(revoked) } : {}),
+      },
+    };
+    this.ctx = new OperationContext(deps);
+    return this.ctx;
+  }
+
+  /** Simulates a controller that starts with an empty state directory. */
+  deleteLedger(): void {
+    this.ctx.deps.trust!.ledger!.close();
+    for (const suffix of ['', '-wal', '-shm']) rmSync(join(this.sim.dir, `ledger.db${suffix}`), { force: true });
+    this.open();
+  }
+
+  recreateVolume(volume: string): void {
+    this.sim.world.engine.addVolume(volume, {
+      'com.docker.compose.project': 'shop',
+      'com.docker.compose.volume': 'data',
+    });
+    this.#createdAt.set(volume, String(this.#createdAt.size + 2));
+  }
+
+  /** Runs one controller poll and returns the request states. */
+  async poll(): Promise<Record<string, string>> {
+    const { deps } = this.ctx;
+    const tip = await deps.source.fetch();
+    await acceptRevision(deps, tip);
+    await this.sim.run(runRequests(this.ctx, tip, new AbortController().signal));
+    return this.states();
+  }
+
+  states(): Record<string, string> {
+    const { ledger } = this.ctx.deps.trust!;
+    return Object.fromEntries(
+      ledger!.snapshots().map((snapshot) => [snapshot.id, `${snapshot.state} ${snapshot.reason}`]),
+    );
+  }
+
+  async dispose(): Promise<void> {
+    for (const close of this.#closers) await close();
+    this.sim.dispose();
+    rmSync(this.dir, { recursive: true, force: true });
+  }
+}
+
+const fleets: Fleet[] = [];
+const open = async (options: ConstructorParameters<typeof Fleet>[0] = {}): Promise<Fleet> => {
+  const fleet = new Fleet(options);
+  fleets.push(fleet);
+  fleet.recreateVolume('shop_data');
+  await fleet.poll();
+  return fleet;
+};
+afterEach(async () => {
+  for (const fleet of fleets.splice(0)) await fleet.dispose();
+});
+
+describe('a finished request', () => {
+  it('still shows its content, reason and signers after its file is removed', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    const bert = fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.git('rm', '-q', 'requests/one.yaml');
+    fleet.commit({ 'README.md': 'tidied up\n' });
+    await fleet.poll();
+    const app = new App(fleet.ctx.deps);
+    const [view] = await app.requests('one');
+    expect(view).toMatchObject({ evaluation: null, claimed: { request: { kind: 'Purge', stack: 'shop' } } });
+    const out = await showRequest(fleet, 'one');
+    expect(out).toMatch(/^one {2}Purge\n {2}state {6}succeeded$/m);
+    expect(out).toMatch(/^ {2}reason {5}no longer needed one$/m);
+    expect(out).toMatch(/^ {2}requester +anna \([0-9a-f]{12}\)$/m);
+    expect(out).toContain(`  approved   bert (${bert.slice(0, 12)})`);
+    expect(out).toMatch(/^ {2}approved {3}cleo /m);
+  });
+});
+
+/** What `windlass requests ID` prints. */
+async function showRequest(fleet: Fleet, id: string): Promise<string> {
+  return (await runCommand(fleet.ctx.deps, 'requests', id)).out;
+}
+
+/** Runs the CLI without advancing the simulated clock. */
+const runCommand = (deps: Dependencies, ...argv: string[]): Promise<CliResult> =>
+  windlass({ deps, run: (work) => work }, argv);
+
+describe("a signer's reason", () => {
+  it('is shown truncated, even after the file is removed, but only for known keys', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    const reject = (body: string) => fleet.message('reject', subject, { body });
+    fleet.commit({}, reject('Reason: mallory was here'), 'mallory');
+    fleet.commit({}, fleet.message('approve', subject, { body: 'Reason: fine with\nme' }), 'bert');
+    // Reasons are sorted by date, which has a resolution of one second.
+    await fleet.sim.clock.advance(2_000);
+    const oid = fleet.commit({}, reject(`Reason: not\twhile the audit runs ${'x'.repeat(900)}`), 'cleo').slice(0, 12);
+    expect(await fleet.poll()).toEqual({ one: 'rejected rejected-by-approver' });
+    const output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/^ {2}comment +bert \(approve, [0-9a-f]{12}\): fine with me$/m);
+    expect(output).toMatch(
+      new RegExp(`^ {2}comment +cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
+    );
+    expect(output).not.toMatch(/mallory was here/);
+    const [view] = await new App(fleet.ctx.deps).requests('one');
+    expect(view?.said.map(({ type, principal }) => `${principal} ${type}`)).toEqual(['bert approve', 'cleo reject']);
+    fleet.git('rm', '-q', 'requests/one.yaml');
+    fleet.commit({}, 'tidy up');
+    expect(await showRequest(fleet, 'one')).toMatch(/cleo \(reject, [0-9a-f]{12}\): not/);
+  });
+});
+
+describe('a request', () => {
+  it('waits for two approvals, runs once, and never again', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    fleet.approve(subject, 'bert');
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'anna');
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    expect(fleet.removed).toEqual(['shop_data']);
+    fleet.recreateVolume('shop_data');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.commit({ 'requests/two.yaml': fleet.file('requests/one.yaml') });
+    expect(await fleet.poll()).toMatchObject({ one: 'succeeded done', two: 'refused request-replayed' });
+    expect(await showRequest(fleet, 'two')).toMatch(/request-replayed: ran as one \(succeeded\)/);
+    expect(fleet.removed).toEqual(['shop_data']);
+    const receipt = fleet.ctx.deps.trust!.ledger!.receipt('one');
+    expect(receipt).toMatchObject({ outcome: 'succeeded', detail: 'removed shop_data' });
+    expect(receipt?.statements).toHaveLength(3);
+  });
+
+  it('is blocked, together with an identical file, until one of them is removed', async () => {
+    const fleet = await open();
+    const subject = fleet.request('q9');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    fleet.commit({ 'requests/a0.yaml': fleet.file('requests/q9.yaml') }, 'by nobody');
+    const held = { a0: 'verifying request-copied', q9: 'verifying request-copied' };
+    expect(await fleet.poll()).toEqual(held);
+    expect(fleet.removed).toEqual([]);
+    expect(await showRequest(fleet, 'q9')).toMatch(/request-copied: .*requests\/a0\.yaml[\s\S]*anna[\s\S]*bert/);
+    expect(await showRequest(fleet, 'a0')).toMatch(/request-copied: .*requests\/q9\.yaml/);
+    fleet.git('rm', '-q', 'requests/a0.yaml');
+    fleet.commit({}, 'remove the copy');
+    expect(await fleet.poll()).toMatchObject({ q9: 'succeeded done' });
+    expect(fleet.ctx.deps.trust!.ledger!.claims().map(({ id }) => id)).toEqual(['q9']);
+  });
+
+  it('can be rejected while it has a duplicate, and ignores duplicates once claimed', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.commit({ 'requests/copy.yaml': fleet.file('requests/one.yaml') });
+    expect(await fleet.poll()).toMatchObject({ one: 'verifying request-copied' });
+    fleet.commit({}, fleet.message('reject', subject), 'cleo');
+    expect(await fleet.poll()).toMatchObject({
+      one: 'rejected rejected-by-approver',
+      copy: 'rejected rejected-by-approver',
+    });
+    const two = fleet.request('two');
+    fleet.approve(two, 'bert');
+    fleet.approve(two, 'cleo');
+    const { deps } = fleet.ctx;
+    fleet.commit({ 'requests/a2.yaml': fleet.file('requests/two.yaml') });
+    const tip = await deps.source.fetch();
+    const standing = async (except?: string) =>
+      (await loadTrustSnapshot(deps, tip, except === undefined ? {} : { except })).requests.find(
+        ({ id }) => id === 'two',
+      )?.evaluation.state;
+    expect([await standing(), await standing('two')]).toEqual(['refused', 'ready']);
+  });
+
+  it('ignores approvals that are unsigned, use unknown or revoked keys, or name another fleet or environment', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'mallory');
+    fleet.commit({}, fleet.message('approve', subject));
+    fleet.approve(subject, 'bert', { environment: 'staging' });
+    fleet.approve(subject, 'cleo', { fleet: 'fleet-0002' });
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    fleet.approve(subject, 'bert');
+    writeFileSync(join(fleet.dir, 'revoked'), readFileSync(join(fleet.dir, 'cleo.pub')));
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    expect(fleet.removed).toEqual([]);
+  });
+
+  it('loses its approvals when it is altered', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
+    const list = vi.spyOn(fleet.ctx.deps.source, 'list');
+    for (const again of [1, 2]) {
+      list.mockClear();
+      expect((await fleet.poll())['one']).toMatch(/^(verifying|refused) request-altered/);
+      // The trees of earlier commits are large, and never change.
+      const trees = new Set(list.mock.calls.map(([commit]) => commit)).size;
+      expect([again, trees > 1]).toEqual([again, again === 1]);
+      const { detail } = fleet.ctx.deps.trust!.ledger!.snapshot('one')!;
+      expect(`${again} ${detail}`).toMatch(
+        new RegExp(`${again} changed after [0-9a-f]{12} \\((cleo|bert|anna)\\) .*${subject}`),
+      );
+    }
+    expect(await showRequest(fleet, 'one')).toMatch(/request-altered: changed after/);
+    expect(fleet.removed).toEqual([]);
+    fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: bank', 'stack: shop') });
+    expect((await fleet.poll())['one']).toBe('succeeded done');
+  });
+
+  it('is reported as altered once the signed tree is readable', async () => {
+    const fleet = await open();
+    fleet.request('one');
+    fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
+    const { source } = fleet.ctx.deps;
+    const tip = await source.fetch();
+    const { list } = source;
+    const away = vi.spyOn(source, 'list').mockImplementation(async (commit) => {
+      if (commit !== tip) throw new Fault('GIT_OBJECT_MISSING', 'a tree is not there');
+      return list.call(source, commit);
+    });
+    expect((await fleet.poll())['one']).toBe('verifying request-unsigned');
+    away.mockRestore();
+    expect((await fleet.poll())['one']).toBe('verifying request-altered');
+  });
+
+  it('is not reported as altered if only an unknown key signed it', async () => {
+    const fleet = await open();
+    fleet.request('one', 'mallory');
+    fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
+    expect((await fleet.poll())['one']).toBe('verifying request-unsigned');
+  });
+
+  it('needs a signature even if deploys do not', async () => {
+    const fleet = await open();
+    fleet.approve(fleet.request('one', null), 'bert');
+    expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
+  });
+
+  it('shows how to replace signatures lost in a squash, and runs once they are replaced', async () => {
+    const fleet = await open();
+    fleet.git('switch', '-q', '-c', 'pr');
+    const text = `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\nreason: squashed\nexpires: ${formatInstant(Math.floor((fleet.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000)}\n`;
+    const subject = createHash('sha256').update(text).digest('hex');
+    const asked = fleet.message('request', subject);
+    fleet.git('switch', '-q', 'main');
+    fleet.commit({ 'requests/one.yaml': text }, `squashed (#7)\n\n${asked}`);
+    expect((await fleet.poll())['one']).toMatch(/request-unsigned/);
+    expect(await showRequest(fleet, 'one')).toMatch(/unsigned .* squash[\s\S]*fix +windlass request sign one --tag/);
+    const file = join(fleet.dir, 'tag');
+    for (const [type, key] of [
+      ['request', 'anna'],
+      ['approve', 'bert'],
+      ['approve', 'cleo'],
+    ] as const) {
+      writeFileSync(file, fleet.message(type, subject));
+      fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/one/${key}`);
+    }
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('shows specific help for an unknown key, a revoked key and an invalid revocation list', async () => {
+    const fleet = await open();
+    const revoked = join(fleet.dir, 'revoked');
+    const subject = fleet.request('one', 'mallory');
+    await fleet.poll();
+    let output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/untrusted +[0-9a-f]{12}[\s\S]*fix .*key.*policy/);
+    expect(output).not.toMatch(/squash|--tag/);
+    fleet.commit({}, fleet.message('request', subject), 'anna');
+    fleet.approve(subject, 'cleo');
+    writeFileSync(revoked, readFileSync(join(fleet.dir, 'cleo.pub')));
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/revoked +[0-9a-f]{12} [\s\S]*fix .* windlass approve one .*key/);
+    expect(output).not.toMatch(/squash|request sign/);
+    writeFileSync(revoked, 'no key at all\n');
+    await fleet.poll();
+    output = await showRequest(fleet, 'one');
+    expect(output).toMatch(/unverified .*revocation list[\s\S]*fix .*trust\.revokedFile/);
+    expect(output).not.toMatch(/squash|request sign|windlass approve/);
+  });
+
+  it('is not disturbed by malformed commits anywhere in the history', async () => {
+    const fleet = await open();
+    const tree = fleet.git('rev-parse', 'HEAD^{tree}');
+    const parent = fleet.git('rev-parse', 'HEAD');
+    const odd = join(fleet.dir, 'odd');
+    for (const lines of [
+      `tree ${tree}\nparent ${parent}\nauthor A <a> 1 +0000\nauthor B <b> 2 +0000\ncommitter C <c> 3 +0000\ngpgsig -----BEGIN SSH SIGNATURE-----\n nonsense\n\nWindlass-Type: approve\n`,
+      `tree ${tree}\nparent ${parent}\nauthor  <> 99999999999999999999 +9999\ncommitter x <y> z\n\n\u00ff\u0000`,
+    ]) {
+      writeFileSync(odd, Buffer.from(lines, 'latin1'));
+      const oid = fleet.git('hash-object', '-t', 'commit', '-w', '--literally', odd);
+      fleet.git('update-ref', 'HEAD', fleet.git('commit-tree', tree, '-p', 'HEAD', '-p', oid, '-m', 'merge'));
+    }
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('runs at the evaluated commit even if the branch moves', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    const tip = fleet.approve(subject, 'cleo');
+    const { deps } = fleet.ctx;
+    await acceptRevision(deps, await deps.source.fetch());
+    fleet.onRemove = () => {
+      fleet.commit({ 'requests/one.yaml': fleet.file('requests/one.yaml').replace('stack: shop', 'stack: bank') });
+    };
+    await fleet.sim.run(runRequests(fleet.ctx, tip, new AbortController().signal));
+    expect([fleet.removed, fleet.states()]).toEqual([['shop_data'], { one: 'succeeded done' }]);
+    expect(deps.trust!.ledger!.receipt('one')?.tip).toBe(tip);
+  });
+
+  it('ignores approvals by a key that a newer policy removed', async () => {
+    const fleet = await open();
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'cleo', '-f', join(fleet.dir, 'cleo2')]);
+    const key = (name: string) => readFileSync(join(fleet.dir, `${name}.pub`), 'utf8').trim();
+    fleet.commit({ 'trust/policy/v0002.yaml': fleet.policy(2).replace(key('cleo'), key('cleo2')) });
+    const policy = fleet.subject('trust/policy/v0002.yaml');
+    for (const admin of ['anna', 'bert']) fleet.commit({}, fleet.message('policy', policy), admin);
+    const subject = fleet.request('one', 'anna', 'all', { policy });
+    fleet.approve(subject, 'bert', { policy });
+    fleet.approve(subject, 'cleo', { policy });
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+    fleet.approve(subject, 'cleo2', { policy });
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('does not run while its file is removed from the branch', async () => {
+    const fleet = await open({ minDelay: '2h' });
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
+    fleet.git('rm', '-q', 'requests/one.yaml');
+    fleet.commit({}, 'tidy up');
+    await fleet.sim.clock.advance(3 * HOUR);
+    expect(await showRequest(fleet, 'one')).toMatch(/state +gone\n.*left-the-branch/);
+    expect(await fleet.poll()).toEqual({ one: 'verifying left-the-branch' });
+    const tip = fleet.git('rev-parse', '--short=12', 'HEAD');
+    // Later commits must neither change the reported commit nor repeat the event.
+    fleet.commit({}, 'unrelated');
+    await fleet.poll();
+    const ledger = fleet.ctx.deps.trust!.ledger!;
+    const { removedAtCommit, ...olderFormat } = ledger.snapshot('one')!;
+    expect(removedAtCommit).toBe(fleet.git('rev-parse', tip));
+    ledger.putSnapshot(olderFormat);
+    await fleet.poll();
+    const expected = `left-the-branch: .*requests/one.yaml .*${tip}`;
+    expect(await showRequest(fleet, 'one')).toMatch(new RegExp(`state +gone\n.*${expected}\n`));
+    const events = () => fleet.ctx.deps.store.events({}).filter(({ message }) => message.includes('left-the-branch'));
+    expect(events()).toMatchObject([{ level: 'warning', message: expect.stringMatching(`^one ${expected}$`) }]);
+    expect(fleet.removed).toEqual([]);
+    fleet.git('revert', '--no-edit', '--no-gpg-sign', tip);
+    fleet.commit({}, 'bring it back');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('that ran after a rename shows the new ID under its old ID', async () => {
+    const fleet = await open();
+    const subject = fleet.request('q9');
+    fleet.approve(subject, 'bert');
+    await fleet.poll();
+    fleet.approve(subject, 'cleo');
+    fleet.git('mv', 'requests/q9.yaml', 'requests/a0.yaml');
+    fleet.commit({}, 'another name');
+    expect(await fleet.poll()).toEqual({ a0: 'succeeded done', q9: 'verifying left-the-branch' });
+    expect(await showRequest(fleet, 'q9')).toMatch(/left-the-branch: .*a0 \(succeeded\)/);
+  });
+
+  it('is deleted from the ledger if it was invalid and is removed, but never after a claim', async () => {
+    const fleet = await open();
+    fleet.commit({ 'requests/bad.yaml': 'kind: Purge\n' });
+    expect(await fleet.poll()).toEqual({ bad: 'verifying request-invalid' });
+    fleet.git('rm', '-q', 'requests/bad.yaml');
+    fleet.commit({}, 'revert');
+    expect(await fleet.poll()).toEqual({});
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    await fleet.poll();
+    const ledger = fleet.ctx.deps.trust!.ledger!;
+    ledger.deleteSnapshot('one');
+    expect(ledger.snapshot('one')?.state).toBe('succeeded');
+  });
+
+  it('waits for minDelay after the last required approval', async () => {
+    const fleet = await open({ minDelay: '2h' });
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
+    await fleet.sim.clock.advance(HOUR);
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
+    await fleet.sim.clock.advance(HOUR + 1000);
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('honours a rejection that was pushed while the previous request ran', async () => {
+    const fleet = await open();
+    fleet.recreateVolume('shop_more');
+    const [one, two] = [fleet.request('one', 'anna', '[shop_data]'), fleet.request('two', 'anna', '[shop_more]')];
+    for (const key of ['bert', 'cleo']) for (const subject of [one, two]) fleet.approve(subject, key);
+    fleet.onRemove = () => void fleet.commit({}, fleet.message('reject', two), 'cleo');
+    await fleet.poll();
+    fleet.onRemove = () => {};
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', two: 'rejected rejected-by-approver' });
+    expect(fleet.removed).toEqual(['shop_data']);
+  });
+
+  it('runs after another request in the same poll if nothing was pushed', async () => {
+    const fleet = await open();
+    fleet.recreateVolume('shop_more');
+    const [one, two] = [fleet.request('one', 'anna', '[shop_data]'), fleet.request('two', 'anna', '[shop_more]')];
+    for (const key of ['bert', 'cleo']) for (const subject of [one, two]) fleet.approve(subject, key);
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', two: 'succeeded done' });
+  });
+
+  it('ends when it is rejected or withdrawn', async () => {
+    const fleet = await open();
+    const one = fleet.request('one');
+    fleet.approve(one, 'bert');
+    fleet.commit({}, fleet.message('reject', one), 'cleo');
+    const two = fleet.request('two');
+    fleet.commit({}, fleet.message('withdraw', two), 'anna');
+    expect(await fleet.poll()).toEqual({
+      one: 'rejected rejected-by-approver',
+      two: 'withdrawn withdrawn-by-requester',
+    });
+    fleet.approve(one, 'cleo');
+    expect((await fleet.poll())['one']).toBe('rejected rejected-by-approver');
+  });
+
+  it('keeps a withdrawal or rejection whose tag is later overwritten', async () => {
+    const fleet = await open();
+    const tag = (type: StatementType, subject: string, key: string): void => {
+      const file = join(fleet.dir, 'tag');
+      writeFileSync(file, fleet.message(type, subject));
+      fleet.git('tag', '-f', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, 'windlass/said');
+    };
+    const one = fleet.request('one');
+    fleet.approve(one, 'cleo');
+    tag('withdraw', one, 'cleo');
+    await fleet.poll();
+    // Without a request statement, the rejection does not end the request yet.
+    const two = fleet.request('two', null);
+    tag('reject', two, 'bert');
+    expect(await fleet.poll()).toMatchObject({ two: expect.stringMatching(/^verifying/) });
+    tag('policy', one, 'mallory');
+    fleet.approve(one, 'bert');
+    fleet.commit({}, fleet.message('request', two), 'anna');
+    for (const name of ['bert', 'cleo']) fleet.approve(two, name);
+    expect(await fleet.poll()).toEqual({
+      one: 'awaitingApprovals approvals-missing',
+      two: 'rejected rejected-by-approver',
+    });
+  });
+
+  it('waits unclaimed while a container uses the volume', async () => {
+    const fleet = await open();
+    fleet.commit({
+      'stacks/shop/compose.yaml':
+        'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [data:/d]\nvolumes: { data: {} }\n',
+    });
+    const { sim } = fleet;
+    sim.source.push({ 'stacks/shop/compose.yaml': fleet.file('stacks/shop/compose.yaml') });
+    await sim.apply();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
+    const countEvents = () => fleet.ctx.deps.store.events({}).filter(({ reason }) => reason === 'Request').length;
+    const before = countEvents();
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
+    expect([countEvents(), fleet.ctx.deps.trust!.ledger!.claims()]).toEqual([before, []]);
+    sim.world.remove('shop-web-1');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+});
+
+describe('a misnamed request file', () => {
+  it('causes one warning, is listed with its reason and fails the check', async () => {
+    const fleet = await open();
+    const text = 'apiVersion: windlass/v1\nkind: Purge\n';
+    const paths = ['requests/Purge.yaml', 'requests/a b.yaml', 'requests/old/one.yaml', 'requests/two.yml'];
+    fleet.commit(Object.fromEntries([...paths, 'requests/README.md'].map((path) => [path, text])));
+    await fleet.poll();
+    await fleet.poll();
+    const { deps } = fleet.ctx;
+    const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message.match(/"[^"]+"/g))).toEqual([paths.map((path) => `"${path}"`)]);
+    const { misnamed } = await loadTrustSnapshot(deps, (await deps.source.tip())!);
+    expect(misnamed.map(({ id, evaluation }) => `${id} ${evaluation.reason}`)).toEqual(
+      paths.map((path) => `${path} request-path`),
+    );
+    const { entries } = await deps.source.list((await deps.source.tip())!);
+    expect((await checkTrustDocuments(deps, entries)).map(({ place }) => place?.file)).toEqual(paths);
+  });
+});
+
+describe('the volumes of a purge', () => {
+  const purge = async (fleet: Fleet, id: string, volumes: string): Promise<string> => {
+    const subject = fleet.request(id, 'anna', volumes);
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    await fleet.poll();
+    const { state, reason, detail } = fleet.ctx.deps.trust!.ledger!.snapshot(id)!;
+    return `${state} ${reason}: ${detail}`;
+  };
+
+  it('are selected by Docker name, or by Compose key for all generations', async () => {
+    const fleet = await open();
+    fleet.recreateVolume('shop_data-2');
+    fleet.sim.world.engine.addVolume('bank_data', {
+      'com.docker.compose.project': 'bank',
+      'com.docker.compose.volume': 'data',
+    });
+    expect(await purge(fleet, 'one', '[shop_data-2]')).toBe('succeeded done: removed shop_data-2');
+    fleet.recreateVolume('shop_data-3');
+    expect(await purge(fleet, 'two', '[data]')).toBe('succeeded done: removed shop_data, shop_data-3');
+    expect([...fleet.sim.world.engine.volumes.keys()]).toEqual(['bank_data']);
+  });
+
+  it('are shown with their size before, during and after the purge', async () => {
+    const fleet = await open();
+    const { payloads } = fleet.ctx.deps;
+    const sizes = { volumeSizeBytes: async () => 3 * 1024 * 1024 };
+    const removeVolume = payloads!.removeVolume.bind(payloads);
+    const gone = { ...sizes, removeVolume: () => Promise.reject(new Fault('ENGINE_UNREACHABLE', 'it is away')) };
+    Object.assign(payloads!, gone);
+    const readLines = async (): Promise<readonly string[]> =>
+      (await showRequest(fleet, 'one')).split('\n').filter((line) => /shop_data/.test(line));
+    const subject = fleet.request('one', 'anna', '[data]');
+    const discards = expect.stringMatching(/^ {2}discards +.*volume shop_data \(up to 3\.0 MiB\)/);
+    expect(await readLines()).toEqual([discards]);
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    await fleet.poll().catch(() => {});
+    expect(fleet.states()).toEqual({ one: 'executing executing' });
+    expect(await readLines()).toEqual([discards]);
+    Object.assign(payloads!, { removeVolume });
+    await fleet.poll();
+    expect(await readLines()).toEqual([
+      expect.stringMatching(/done: .*shop_data$/),
+      expect.stringMatching(/^ {2}discarded +volume shop_data \(up to 3\.0 MiB\)/),
+    ]);
+    const later = fleet.request('two', 'anna', '[data]');
+    expect(await showRequest(fleet, 'two')).toMatch(/discards +unknown.*volumes/);
+    expect(later).not.toBe(subject);
+  });
+
+  it('are logged once when missing, as are missing approvals', async () => {
+    const fleet = await open();
+    const { deps } = fleet.ctx;
+    const readLines = async (): Promise<readonly string[]> =>
+      (await runRequests(fleet.ctx, await deps.source.fetch(), new AbortController().signal)).messages;
+    const subject = fleet.request('one', 'anna', '[pgdata]');
+    await acceptRevision(deps, await deps.source.fetch());
+    expect(await readLines()).toEqual(['request one awaitingApprovals: approvals-missing: 2 more']);
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    expect(await readLines()).toEqual([
+      'request one scheduled: authorised',
+      expect.stringMatching(/^request one scheduled: waits: .*no volume pgdata.*data \(shop_data\)$/),
+    ]);
+    expect(await readLines()).toEqual([]);
+  });
+
+  it('must exist and belong to the stack, or the request waits unclaimed', async () => {
+    const fleet = await open();
+    expect(await purge(fleet, 'one', '[data, pgdata]')).toMatch(
+      /^scheduled waits: .*no volume pgdata.*data \(shop_data\)$/,
+    );
+    fleet.sim.world.engine.addVolume('pgdata', { 'com.docker.compose.project': 'bank' });
+    await fleet.poll();
+    const { ledger } = fleet.ctx.deps.trust!;
+    expect(ledger!.snapshot('one')?.detail).toMatch(/pgdata does not belong .*shop/);
+    expect([ledger!.claims(), fleet.removed]).toEqual([[], []]);
+    const events = fleet.ctx.deps.store.events({}).filter(({ message }) => message.includes('waits: stack shop'));
+    expect(events.length).toBe(1);
+    fleet.sim.world.engine.volumes.delete('shop_data');
+    expect(await purge(fleet, 'two', 'all')).toMatch(/^scheduled waits: .*shop has no volumes/);
+  });
+});
+
+describe('a used request ID', () => {
+  it('does not run new content, and causes one warning', async () => {
+    const fleet = await open();
+    const ask = () => {
+      const subject = fleet.request('one', 'anna', 'all');
+      for (const key of ['bert', 'cleo']) fleet.approve(subject, key);
+      return subject;
+    };
+    ask();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    await fleet.sim.clock.advance(60_000);
+    const subject = ask();
+    await fleet.poll();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    expect(fleet.removed).toEqual(['shop_data']);
+    const events = fleet.ctx.deps.store
+      .events({})
+      .filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message)).toEqual([
+      expect.stringMatching(/^requests\/one\.yaml .*one \(succeeded\)/),
+    ]);
+    expect(await showRequest(fleet, 'one')).toContain(`(sha256:${subject})`);
+  });
+});
+
+describe('a manual reconcile without a controller', () => {
+  it('lists the ready requests but does not run them', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.request('two');
+    const reconcile = async (): Promise<CliResult> => {
+      return windlass({ deps: fleet.ctx.deps, run: (work) => fleet.sim.run(work) }, ['reconcile', '--all']);
+    };
+    expect((await reconcile()).err).not.toMatch(/not executed/);
+    fleet.approve(subject, 'cleo');
+    expect((await reconcile()).err).toMatch(/not executed: one;/);
+    expect(fleet.removed).toEqual([]);
+    expect(await fleet.poll()).toMatchObject({ one: 'succeeded done' });
+    expect((await reconcile()).err).not.toMatch(/not executed/);
+  });
+});
+
+describe('a waiting request that is edited and approved again', () => {
+  it('runs and is recorded with its new content', async () => {
+    const fleet = await open();
+    const one = fleet.request('one', 'anna', '[other]');
+    for (const key of ['bert', 'cleo']) fleet.approve(one, key);
+    expect(await fleet.poll()).toEqual({ one: 'scheduled waits' });
+    const two = fleet.request('one', 'anna', 'all');
+    for (const key of ['bert', 'cleo']) fleet.approve(two, key);
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    const { ledger } = fleet.ctx.deps.trust!;
+    expect([ledger!.snapshot('one')?.subject, ledger!.findClaim('one')?.subject]).toEqual([two, two]);
+  });
+});
+
+describe('after a crash', () => {
+  const approved = async (aheadMs = 0): Promise<Fleet> => {
+    const fleet = await open();
+    fleet.aheadMs = aheadMs;
+    fleet.recreateVolume('shop_more');
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    return fleet;
+  };
+
+  it('a claimed request is evaluated again and finished', async () => {
+    const fleet = await approved();
+    fleet.onRemove = () => {
+      throw Object.assign(new Error('killed'), {});
+    };
+    const ledger = fleet.ctx.deps.trust!.ledger!;
+    const { claim } = ledger;
+    Object.assign(ledger, {
+      claim: (...args: Parameters<typeof claim>) => {
+        claim(...args);
+        throw new Error('killed');
+      },
+    });
+    await expect(fleet.poll()).rejects.toThrow('killed');
+    Object.assign(ledger, { claim });
+    expect(fleet.states()).toEqual({ one: 'claimed claimed' });
+    fleet.open();
+    fleet.onRemove = () => {};
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    expect(fleet.removed).toEqual(['shop_data', 'shop_more']);
+    const receipt = fleet.ctx.deps.trust!.ledger!.receipt('one');
+    expect(receipt).toMatchObject({ subject: fleet.subject('requests/one.yaml'), outcome: 'succeeded' });
+    expect(receipt?.statements).toHaveLength(3);
+  });
+
+  it('a claimed request without a stored plan becomes indeterminate and changes nothing', async () => {
+    const fleet = await approved();
+    const ledger = fleet.ctx.deps.trust!.ledger!;
+    const { claim } = ledger;
+    Object.assign(ledger, {
+      claim: (...args: Parameters<typeof claim>) => {
+        claim(...args);
+        throw new Error('killed');
+      },
+    });
+    await expect(fleet.poll()).rejects.toThrow('killed');
+    Object.assign(ledger, { claim });
+    fleet.ctx.deps.store.deleteValue('request-intent/one');
+    expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
+    expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
+    expect(fleet.removed).toEqual([]);
+  });
+
+  it('a resumed purge does not remove a recreated volume', async () => {
+    const fleet = await approved();
+    const { deps } = fleet.ctx;
+    const ledger = deps.trust!.ledger!;
+    let hasCrashed = false;
+    fleet.onRemove = (name) => {
+      if (name === 'shop_more') {
+        hasCrashed = true;
+        throw new Error('killed');
+      }
+    };
+    const put = ledger.putSnapshot;
+    Object.assign(ledger, {
+      putSnapshot: (snapshot: Parameters<typeof put>[0]) => {
+        if (hasCrashed) throw new Error('killed');
+        put(snapshot);
+      },
+    });
+    await expect(fleet.poll()).rejects.toThrow('killed');
+    expect(fleet.removed).toEqual(['shop_data']);
+    fleet.open();
+    fleet.onRemove = () => {};
+    fleet.recreateVolume('shop_data');
+    expect((await fleet.poll())['one']).toBe('failed PLAN_STALE');
+    expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
+  });
+
+  const loseLedger = async (fleet: Fleet): Promise<void> => {
+    await fleet.sim.clock.advance(10_000);
+    fleet.deleteLedger();
+  };
+
+  it('a lost ledger runs nothing that was signed before it, not even under another id, until it is signed again', async () => {
+    const fleet = await approved();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    await loseLedger(fleet);
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger' });
+    fleet.commit({ 'requests/two.yaml': fleet.file('requests/one.yaml') });
+    expect(await fleet.poll()).toEqual({
+      one: 'verifying request-predates-ledger',
+      two: 'verifying request-predates-ledger',
+    });
+    expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
+    fleet.git('rm', '-q', 'requests/two.yaml');
+    const subject = fleet.subject('requests/one.yaml');
+    fleet.commit({}, fleet.message('request', subject), 'anna');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect((await fleet.poll())['one']).toBe('succeeded done');
+  });
+
+  it('a lost ledger does not rerun a request signed with a fast clock, but runs new ones immediately', async () => {
+    const fleet = await approved(240_000);
+    expect(await fleet.poll()).toEqual({ one: 'scheduled dated-ahead' });
+    await fleet.sim.clock.advance(240_000);
+    fleet.aheadMs = 0;
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.recreateVolume('shop_data');
+    await loseLedger(fleet);
+    // This holds even if the new ledger starts at a commit before the request.
+    fleet.ctx.deps.trust!.ledger!.acceptTip(fleet.git('rev-parse', 'HEAD~3'), null, fleet.sim.clock.nowMs());
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger' });
+    expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
+    const subject = fleet.request('two');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'verifying request-predates-ledger', two: 'succeeded done' });
+  });
+
+  it('a ledger lost during a history rewrite is initialised once the accepted history returns', async () => {
+    const fleet = await open();
+    const before = fleet.git('rev-parse', 'HEAD').trim();
+    const tip = fleet.commit({ 'README.md': 'more\n' });
+    await fleet.poll();
+    await loseLedger(fleet);
+    fleet.git('reset', '-q', '--hard', before);
+    const { deps } = fleet.ctx;
+    const { ledger } = deps.trust!;
+    const controller = new Controller({ deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    await fleet.sim.run(controller.start());
+    try {
+      await fleet.sim.run(fleet.sim.clock.sleep(3_000));
+      expect(ledger!.beginning()).toBeNull();
+      fleet.git('reset', '-q', '--hard', tip);
+      for (let tries = 0; tries < 100 && ledger!.beginning() === null; tries++)
+        await fleet.sim.run(fleet.sim.clock.sleep(500));
+      expect(ledger!.beginning()?.tip).toBe(tip);
+    } finally {
+      await fleet.sim.run(controller.stop());
+    }
+  });
+
+  it('a ledger copied to another host does not rerun requests', async () => {
+    const fleet = await approved();
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    fleet.ctx.deps.trust!.ledger!.close();
+    const copy = readFileSync(join(fleet.sim.dir, 'ledger.db'));
+    await loseLedger(fleet);
+    fleet.ctx.deps.trust!.ledger!.close();
+    for (const suffix of ['-wal', '-shm']) rmSync(join(fleet.sim.dir, `ledger.db${suffix}`), { force: true });
+    writeFileSync(join(fleet.sim.dir, 'ledger.db'), copy);
+    fleet.open();
+    fleet.recreateVolume('shop_data');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+    expect(fleet.sim.world.engine.volumes.has('shop_data')).toBe(true);
+  });
+
+  it('setting the clock back does not shorten a delay, rerun a request or revive an expired one', async () => {
+    const fleet = await open({ minDelay: '2h' });
+    const { clock } = fleet.sim;
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    const over = fleet.request('over');
+    expect(await fleet.poll()).toMatchObject({ one: 'scheduled delay-running' });
+    await clock.advance(HOUR);
+    const now = clock.nowMs.bind(clock);
+    clock.nowMs = () => now() - 3 * HOUR;
+    expect((await fleet.poll())['one']).toMatch(/^verifying request-unsigned/);
+    clock.nowMs = now;
+    expect((await fleet.poll())['one']).toBe('scheduled delay-running');
+    await clock.advance(HOUR + 1000);
+    expect((await fleet.poll())['one']).toBe('succeeded done');
+    fleet.recreateVolume('shop_data');
+    await clock.advance(48 * HOUR);
+    expect((await fleet.poll())['over']).toBe('expired request-expired');
+    clock.nowMs = () => now() - 49 * HOUR;
+    fleet.approve(over, 'bert');
+    fleet.approve(over, 'cleo');
+    clock.nowMs = () => now() - 24 * HOUR;
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done', over: 'expired request-expired' });
+    expect(fleet.removed).toEqual(['shop_data']);
+  });
+});
+
+describe('a state directory that cannot be written', () => {
+  const approved = async (): Promise<Fleet> => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    return fleet;
+  };
+  const full = (): never => {
+    throw new Fault('FILES_FAILED', 'the disk is full');
+  };
+  type InjectFault = (fleet: Fleet) => void;
+  const onLedger =
+    (name: 'claim' | 'firstSeen' | 'putSnapshot' | 'acceptTip', when: (payload: string) => boolean): InjectFault =>
+    ({ ctx }) => {
+      const { ledger } = ctx.deps.trust!;
+      const real = ledger![name] as (...args: unknown[]) => unknown;
+      let hasFailed = false;
+      const put = (...args: unknown[]) => {
+        if (hasFailed || !when(JSON.stringify(args))) return real(...args);
+        hasFailed = true;
+        return full();
+      };
+      Object.assign(ledger!, { [name]: put });
+    };
+  const onStore =
+    (name: 'putValue' | 'putRun' | 'deleteValue', when: (payload: string) => boolean): InjectFault =>
+    ({ ctx }) => {
+      const { store } = ctx.deps;
+      const real = store[name].bind(store) as (...args: unknown[]) => unknown;
+      let hasFailed = false;
+      const put = (...args: unknown[]) => {
+        if (hasFailed || !when(JSON.stringify(args))) return real(...args);
+        hasFailed = true;
+        return full();
+      };
+      Object.assign(store, { [name]: put });
+    };
+
+  it.each<readonly [string, InjectFault, readonly string[]]>([
+    ['when an approval is first seen', onLedger('firstSeen', () => true), []],
+    ['when storing the status', onLedger('putSnapshot', (payload) => payload.includes('"scheduled"')), []],
+    ['when storing the plan', onStore('putValue', (payload) => payload.includes('request-intent')), []],
+    ['when claiming', onLedger('claim', () => true), []],
+    ['when recording the start', onLedger('putSnapshot', (payload) => payload.includes('"executing"')), []],
+    ['when storing the run', onStore('putRun', (payload) => payload.includes('running')), []],
+    ['during the purge', onStore('deleteValue', (payload) => payload.includes('orphaned/')), ['shop_data']],
+    ['when finishing the run', onStore('putRun', (payload) => payload.includes('succeeded')), ['shop_data']],
+    ['when storing the receipt', onLedger('putSnapshot', (payload) => payload.includes('"succeeded"')), ['shop_data']],
+    ['when deleting the plan', onStore('deleteValue', (payload) => payload.includes('request-intent')), ['shop_data']],
+  ])('fails %s, and the request runs exactly once when space is free again', async (_, injectFault, gone) => {
+    const fleet = await approved();
+    injectFault(fleet);
+    await expect(fleet.poll()).rejects.toThrow('the disk is full');
+    expect(fleet.removed).toEqual(gone);
+    expect((await fleet.poll())['one']).toBe('succeeded done');
+    expect(fleet.removed).toEqual(['shop_data']);
+    expect(fleet.ctx.deps.trust!.ledger!.receipt('one')?.outcome).toBe('succeeded');
+    fleet.recreateVolume('shop_data');
+    await fleet.poll();
+    expect(fleet.removed).toEqual(['shop_data']);
+  });
+
+  it('blocks only the affected request and later requests for the same stack', async () => {
+    const fleet = await open();
+    fleet.recreateVolume('shop_more');
+    fleet.sim.world.engine.addVolume('blog_data', { 'com.docker.compose.project': 'blog' });
+    const one = fleet.request('one', 'anna', '[shop_data]');
+    const path = 'requests/two.yaml';
+    const text = fleet
+      .file('requests/one.yaml')
+      .replace('stack: shop', 'stack: blog')
+      .replace('shop_data', 'blog_data');
+    const two = createHash('sha256').update(text).digest('hex');
+    fleet.commit({ [path]: text }, fleet.message('request', two), 'anna');
+    const three = fleet.request('three', 'anna', '[shop_more]');
+    for (const subject of [one, two, three]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    const { deps } = fleet.ctx;
+    const real = deps.store.deleteValue.bind(deps.store);
+    const stuck = vi.spyOn(deps.store, 'deleteValue').mockImplementation((key) => {
+      if (key === 'orphaned/shop_data') full();
+      real(key);
+    });
+    const log: string[] = [];
+    const poll = async () => {
+      const tip = await deps.source.fetch();
+      await fleet.sim.run(
+        runRequests(
+          fleet.ctx,
+          tip,
+          new AbortController().signal,
+          () => false,
+          (line) => log.push(line),
+        ),
+      );
+      return fleet.states();
+    };
+    await expect(poll()).rejects.toThrow('the disk is full');
+    for (let polls = 0; polls < 2; polls++)
+      expect(await poll()).toEqual({ one: 'executing executing', two: 'succeeded done', three: 'scheduled waits' });
+    expect(log.filter((line) => line.startsWith('error'))).toEqual(
+      Array(2).fill(expect.stringMatching(/^error request one: the disk is full/)),
+    );
+    expect(log.filter((line) => line.startsWith('request three scheduled: waits'))).toEqual([
+      expect.stringMatching(/waits: request one /),
+    ]);
+    expect(fleet.removed).toEqual(['shop_data', 'blog_data']);
+    stuck.mockRestore();
+    expect(await poll()).toEqual({ one: 'succeeded done', two: 'succeeded done', three: 'succeeded done' });
+    expect(fleet.removed).toEqual(['shop_data', 'blog_data', 'shop_more']);
+  });
+});
+
+describe('a clock that was a year ahead', () => {
+  it('runs nothing early, and the requests it expired must be created again', async () => {
+    const fleet = await open({ minDelay: '2h' });
+    const { clock } = fleet.sim;
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'scheduled delay-running' });
+    const now = clock.nowMs.bind(clock);
+    clock.nowMs = () => now() + 365 * 24 * HOUR;
+    expect(await fleet.poll()).toEqual({ one: 'expired request-expired' });
+    clock.nowMs = now;
+    await clock.advance(3 * HOUR);
+    expect([await fleet.poll(), fleet.removed]).toEqual([{ one: 'expired request-expired' }, []]);
+    const two = fleet.request('two');
+    fleet.approve(two, 'bert');
+    fleet.approve(two, 'cleo');
+    expect((await fleet.poll())['two']).toBe('scheduled delay-running');
+    await clock.advance(2 * HOUR + 1000);
+    expect((await fleet.poll())['two']).toBe('succeeded done');
+  });
+});
+
+describe('windlass doctor', () => {
+  const doctor = async (fleet: Fleet, trust: Partial<NonNullable<Dependencies['trust']>> = {}) => {
+    const deps = fleet.ctx.deps;
+    const { out } = await runCommand({ ...deps, trust: { ...deps.trust!, ...trust } }, 'doctor', '-o', 'json');
+    const checks: { check: string }[] = JSON.parse(out);
+    return checks.find(({ check }) => check === 'trust');
+  };
+
+  it('reports whether signatures can be verified, with help for each problem', async () => {
+    const fleet = await open();
+    expect(await doctor(fleet)).toMatchObject({
+      ok: true,
+      says: expect.stringMatching(/^deploy: none, policy version 1, ledger at /),
+    });
+    expect(await doctor(fleet, { files: async () => ({ revoked: null }) })).toMatchObject({
+      ok: false,
+      says: expect.stringContaining('trust.revokedFile'),
+      help: expect.stringContaining('empty'),
+    });
+    expect(
+      await doctor(fleet, { files: async () => ({ revoked: Buffer.from('# list\nnonsense\u001b\n') }) }),
+    ).toMatchObject({
+      ok: false,
+      says: expect.stringMatching(/^trust\.revokedFile:2: .*nonsense/),
+      help: expect.stringContaining('revocation list'),
+    });
+    const { anchor } = fleet.ctx.deps.trust!;
+    expect(await doctor(fleet, { anchor: { ...anchor!, ref: 'refs/heads/other' } })).toMatchObject({
+      ok: false,
+      says: expect.stringContaining('refs/heads/other'),
+      help: expect.stringContaining('sources'),
+    });
+    expect(await doctor(fleet, { anchor: { ...anchor!, policySha256: 'f'.repeat(64) } })).toMatchObject({
+      ok: false,
+      says: expect.stringContaining('policy-not-anchored'),
+      help: expect.stringContaining('anchor'),
+    });
+    mkdirSync(join(fleet.dir, 'empty'));
+    const empty = openLedger({ directory: join(fleet.dir, 'empty'), fleet: FLEET });
+    try {
+      expect(await doctor(fleet, { ledger: empty })).toMatchObject({
+        ok: true,
+        says: expect.stringContaining('the ledger is new'),
+      });
+    } finally {
+      empty.close();
+    }
+  });
+
+  it('reports when signatures are not required', async () => {
+    const { deps } = (await open()).ctx;
+    const { out } = await runCommand(
+      { ...deps, trust: { deploy: 'none', files: async () => ({}) } as never },
+      'doctor',
+    );
+    expect(out).toMatch(/^ok {3}trust +deploy: none, no (trust )?anchor/m);
+  });
+});
+
+describe('invalid files in requests/', () => {
+  it('are each refused with a reason and do not block a valid request', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    const text = fleet.file('requests/one.yaml');
+    symlinkSync('one.yaml', join(fleet.clone, 'requests/link.yaml'));
+    mkdirSync(join(fleet.clone, 'requests/folder.yaml'));
+    writeFileSync(join(fleet.clone, 'requests/folder.yaml/a.yaml'), text);
+    fleet.git('add', 'requests');
+    fleet.git('update-index', '--add', '--cacheinfo', `160000,${fleet.genesis},requests/module.yaml`);
+    const odd: Readonly<Record<string, string>> = {
+      big: `# ${'x'.repeat(10 * 1024 * 1024)}\n${text}`,
+      crlf: text.replaceAll('\n', '\r\n'),
+      bom: `\ufeff${text}`,
+      twice: `${text}"stack": bank\n`,
+      js: text.replace('reason: ', 'reason: !!js/function '),
+      tab: text.replace('stack:', '\tstack:'),
+      two: `${text}---\n${text}`,
+    };
+    fleet.commit(Object.fromEntries(Object.entries(odd).map(([id, content]) => [`requests/${id}.yaml`, content])));
+    fleet.commit({ 'requests/two\nlines.yaml': text });
+    fleet.commit({ 'requests/ü.yaml': text, 'requests/-a.yaml': text, [`requests/${'a'.repeat(200)}.yaml`]: text });
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({
+      big: 'verifying request-too-large',
+      bom: 'verifying request-unsigned',
+      crlf: 'verifying request-unsigned',
+      js: 'verifying request-invalid',
+      link: 'verifying request-not-regular',
+      module: 'verifying request-not-regular',
+      one: 'succeeded done',
+      tab: 'verifying request-invalid',
+      twice: 'verifying request-invalid',
+      two: 'verifying request-invalid',
+    });
+    const { misnamed } = await loadTrustSnapshot(fleet.ctx.deps, (await fleet.ctx.deps.source.tip())!);
+    expect(misnamed).toHaveLength(5);
+    expect(misnamed.map(({ path }) => path)).toContain('requests/two\nlines.yaml');
+  });
+});
+
+describe('the accepted tip', () => {
+  it('survives in the ledger when state is lost, so a rewritten branch needs an explicit accept', async () => {
+    const fleet = await open();
+    const good = fleet.commit({ 'a.txt': '1' });
+    await fleet.poll();
+    const { deps } = fleet.ctx;
+    deps.store.deleteValue('accepted/main');
+    fleet.git('reset', '-q', '--hard', `${good}~1`);
+    const evil = fleet.commit({ 'a.txt': '2' });
+    await deps.source.fetch();
+    expect((await checkAncestry(deps, evil))?.code).toBe('HISTORY_REWRITTEN');
+    await expect(acceptRevision(deps, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
+    expect(deps.trust!.ledger!.acceptedTip()).toBe(good);
+    await new App(deps).accept(evil);
+    expect(deps.trust!.ledger!.acceptedTip()).toBe(evil);
+  });
+
+  it('is not moved by a process that loses the race', async () => {
+    const fleet = await open();
+    const { deps } = fleet.ctx;
+    const ledger = deps.trust!.ledger!;
+    const first = ledger.acceptedTip();
+    const tip = fleet.commit({ 'a.txt': '1' });
+    await deps.source.fetch();
+    const late = { ...deps, trust: { ...deps.trust!, ledger: { ...ledger, acceptTip: () => false } } };
+    await expect(acceptRevision(late, tip)).rejects.toMatchObject({ code: 'PLAN_STALE' });
+    expect([ledger.acceptedTip(), deps.store.value('accepted/main')]).toEqual([first, first]);
+  });
+});
+
+describe('a flood of files', () => {
+  it('causes a warning but blocks neither a scheduled request nor a deploy', async () => {
+    const fleet = await open({ deploy: 'head', minDelay: '2h' });
+    const subject = fleet.request('zebra');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ zebra: 'scheduled delay-running' });
+    for (let index = 0; index < 20; index++)
+      writeFileSync(join(fleet.clone, `requests/a${index}.yaml`), `# ${'x'.repeat(1_000_000)} ${index}\n`);
+    fleet.git('add', 'requests');
+    fleet.commit({}, 'flood', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const tip = await deps.source.fetch();
+    expect(await checkRevisionSignatures(fleet.ctx, await reader.read(tip))).toBeNull();
+    await fleet.sim.clock.advance(3 * HOUR);
+    expect((await fleet.poll())['zebra']).toBe('succeeded done');
+    const events = deps.store.events({}).filter(({ level, reason }) => level === 'warning' && reason === 'Request');
+    expect(events.map(({ message }) => message)).toEqual([expect.stringMatching(/\b12 files/)]);
+  }, 60_000);
+});
+
+describe('a flood of statements', () => {
+  it('refuses only the request that it refers to, and blocks no deploy', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const one = fleet.request('one', 'anna', '[shop_data]');
+    const two = fleet.request('two', 'anna', '[shop_data]');
+    const main = fleet.git('rev-parse', 'HEAD');
+    const message = fleet.message('approve', one);
+    const commits = Array.from(
+      { length: 1_001 },
+      (_, index) =>
+        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? `from ${main}\n` : ''}\n`,
+    );
+    execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: commits.join('') });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    for (const subject of [one, two]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps, reader } = fleet.ctx;
+    expect(await checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()))).toBeNull();
+    expect(await fleet.poll()).toEqual({ one: 'verifying too-many-statements', two: 'succeeded done' });
+  }, 60_000);
+
+  it('of 70 MiB about a policy blocks neither deploys nor later admin signatures', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    const text = fleet.policy(2);
+    fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
+    const subject = fleet.subject('trust/policy/v0002.yaml');
+    const policy = fleet.subject('trust/policy/v0001.yaml');
+    const main = fleet.git('rev-parse', 'HEAD');
+    const flood = (sizeBytes: number, count: number, from = '') => {
+      const message = fleet.message('policy', subject, { policy, body: 'x'.repeat(sizeBytes) });
+      return Array.from(
+        { length: count },
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? from : ''}\n`,
+      );
+    };
+    const input = [...flood(60_000, 700, `from ${main}\n`), ...flood(1_000_000, 28)].join('');
+    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+    const version = async () => (await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version;
+    expect([await verdict(), await version()]).toEqual([null, 1]);
+    for (const admin of ['bert', 'anna']) fleet.commit({}, fleet.message('policy', subject, { policy }), admin);
+    expect([await verdict(), await version()]).toEqual([null, 2]);
+  }, 120_000);
+
+  it('about many versions is read within limits, and the next version still takes effect', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    const [path, policy] = ['trust/policy/v0002.yaml', fleet.subject('trust/policy/v0001.yaml')];
+    const later = Array.from(
+      { length: 6 },
+      (_, index) => [`trust/policy/v000${index + 3}.yaml`, `# ${index}\n`] as const,
+    );
+    const main = fleet.commit({ [path]: fleet.policy(2), ...Object.fromEntries(later) }, 'draft', 'anna');
+    const commits = later.flatMap(([file]) => {
+      const message = fleet.message('policy', fleet.subject(file), { policy, body: 'x'.repeat(60_000) });
+      return Array.from(
+        { length: 280 },
+        (_, index) =>
+          `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${file === later[0]?.[0] && index === 0 ? `from ${main}\n` : ''}\n`,
+      );
+    });
+    execFileSync('git', ['fast-import', '--quiet', '--force'], { cwd: fleet.clone, input: commits.join('') });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps } = fleet.ctx;
+    const version = async (tip: string) => (await loadTrustSnapshot(deps, tip)).chain.effective?.version;
+    const tip = await deps.source.fetch();
+    expect(await version(tip)).toBe(1);
+    const reads = vi.spyOn(deps.source, 'object');
+    expect(await version(tip)).toBe(1);
+    const read = await Promise.all(reads.mock.results.map(({ value }) => value as Promise<{ bytes: Uint8Array }>));
+    expect(read.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024).toBeLessThan(66);
+    reads.mockRestore();
+    for (const admin of ['bert', 'anna'])
+      fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
+    expect(await version(await deps.source.fetch())).toBe(2);
+  }, 120_000);
+
+  it('in tags does not block later admin signatures in tags', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const text = fleet.policy(2);
+    const main = fleet.commit({ 'trust/policy/v0002.yaml': text }, 'draft', 'anna');
+    const subject = fleet.subject('trust/policy/v0002.yaml');
+    const policy = fleet.subject('trust/policy/v0001.yaml');
+    const message = fleet.message('policy', subject, { policy });
+    const tags = Array.from(
+      { length: 501 },
+      (_, index) =>
+        `tag windlass/a${index}\nfrom ${main}\ntagger M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}\n`,
+    );
+    execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: tags.join('') });
+    const { deps } = fleet.ctx;
+    const version = async () => (await loadTrustSnapshot(deps, await deps.source.fetch())).chain.effective?.version;
+    expect(await version()).toBe(1);
+    const file = join(fleet.dir, 'tag');
+    for (const key of ['anna', 'bert']) {
+      writeFileSync(file, fleet.message('policy', subject, { policy }));
+      fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/policy/${key}`);
+    }
+    expect(await version()).toBe(2);
+    expect(await version()).toBe(2);
+  }, 60_000);
+
+  it('about the placeholder for unread policy files is not read once per file', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    for (let version = 100; version < 200; version++)
+      writeFileSync(join(fleet.clone, `trust/policy/v0${version}.yaml`), `# ${version}\n`);
+    fleet.git('add', 'trust');
+    const main = fleet.commit({}, 'far away');
+    const unread = createHash('sha256')
+      .update(new Uint8Array(1024 * 1024 + 1))
+      .digest('hex');
+    const message = fleet.message('policy', unread);
+    const commits = Array.from(
+      { length: 50 },
+      (_, index) =>
+        `commit refs/heads/flood\ncommitter M <m@example.org> ${1_700_000_000 + index} +0000\ndata ${message.length}\n${message}${index === 0 ? `from ${main}\n` : ''}\n`,
+    );
+    execFileSync('git', ['fast-import', '--quiet'], { cwd: fleet.clone, input: commits.join('') });
+    fleet.git('merge', '-q', '--ff-only', 'flood');
+    fleet.commit({}, 'vouch', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    const reads = vi.spyOn(deps.source, 'object');
+    expect(await checkRevisionSignatures(fleet.ctx, snapshot)).toBeNull();
+    expect(reads.mock.calls.length).toBeLessThan(200);
+  }, 60_000);
+
+  it('in tags blocks requests, but not deploys if a policy is stored', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.request('one');
+    fleet.commit({}, 'vouch', 'anna');
+    await fleet.poll();
+    const { deps, reader } = fleet.ctx;
+    const tags = async () => {
+      throw new Fault('GIT_TOO_LARGE', 'too many tags');
+    };
+    const source = { spec: deps.source.spec, tags } as unknown as typeof deps.source;
+    for (const name of ['tip', 'fetch', 'commit', 'descends', 'list', 'blob', 'object', 'commitsSince'] as const)
+      Object.assign(source, { [name]: (deps.source[name] as (...args: unknown[]) => unknown).bind(deps.source) });
+    const ctx = new OperationContext({ ...deps, source });
+    const tip = await deps.source.fetch();
+    expect(await checkRevisionSignatures(ctx, await reader.read(tip))).toBeNull();
+    await expect(loadTrustSnapshot({ ...deps, source }, tip)).rejects.toThrow('too many tags');
+  });
+});
+
+describe('the policy', () => {
+  it('takes effect only when enough admins of the previous version signed it', async () => {
+    const fleet = await open();
+    const { deps } = fleet.ctx;
+    const version = async () => {
+      const { chain } = await loadTrustSnapshot(deps, await deps.source.fetch());
+      return `${chain.effective?.version} ${chain.drift?.reason ?? ''}`;
+    };
+    fleet.commit(
+      {
+        'trust/policy/v0002.yaml': fleet
+          .policy(2)
+          .replace('approvers: [bert, cleo]\n    threshold: 2', 'approvers: [bert]\n    threshold: 1'),
+      },
+      'grant',
+      'cleo',
+    );
+    expect(await version()).toBe('1 policy-unsigned');
+    const subject = fleet.subject('trust/policy/v0002.yaml');
+    fleet.commit({}, fleet.message('policy', subject), 'anna');
+    expect(await version()).toBe('1 policy-unsigned');
+    fleet.commit({}, fleet.message('policy', subject), 'bert');
+    expect(await version()).toBe('2 ');
+    fleet.git('rm', '-q', 'trust/policy/v0002.yaml');
+    fleet.commit({}, 'roll back', 'anna');
+    expect(await version()).toBe('2 policy-rolled-back');
+  });
+
+  describe('without a stored version', () => {
+    const TWO = 'trust/policy/v0002.yaml';
+    const readChain = async (fleet: Fleet) => {
+      const { deps } = fleet.ctx;
+      const { chain, requests } = await loadTrustSnapshot(deps, await deps.source.fetch());
+      const { effective, drift } = chain;
+      const summary = `${effective?.version ?? 'none'} ${drift?.reason ?? '-'}`;
+      return { summary, detail: drift?.detail ?? '', requests };
+    };
+    const proposeAndSign = (fleet: Fleet, signers = ['anna', 'bert'], text = fleet.policy(2, '1h')) => {
+      fleet.commit({ [TWO]: text }, 'propose', 'anna');
+      const subject = fleet.subject(TWO);
+      const oids = signers.map((name) => fleet.commit({}, fleet.message('policy', subject), name));
+      return { subject, oids, text };
+    };
+    const fresh = (options: ConstructorParameters<typeof Fleet>[0] = {}) => {
+      const fleet = new Fleet(options);
+      fleets.push(fleet);
+      return fleet;
+    };
+
+    it('is absent while a signed version is removed, altered or renamed', async () => {
+      const fleet = fresh({ deploy: 'head' });
+      const { subject, oids, text } = proposeAndSign(fleet);
+      fleet.git('mv', TWO, 'trust/policy/v0003.yaml');
+      fleet.commit({}, 'renamed', 'anna');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
+      fleet.git('rm', '-q', 'trust/policy/v0003.yaml');
+      fleet.commit({}, 'removed', 'anna');
+      fleet.request('one');
+      const { summary, detail, requests } = await readChain(fleet);
+      expect(summary).toBe('none policy-missing');
+      expect(detail).toContain(subject);
+      for (const oid of oids) expect(detail).toContain(oid.slice(0, 12));
+      expect(requests[0]?.evaluation).toMatchObject({ state: 'refused', reason: 'policy-absent' });
+      const denied = await checkRevisionSignatures(
+        fleet.ctx,
+        await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch()),
+      );
+      expect(denied).toMatchObject({ code: 'NOT_VERIFIED', data: { reason: 'policy-missing' } });
+      expect(denied?.message).toContain(`policy-missing ${TWO} with sha256:${subject}`);
+      expect(denied?.message).toContain('git log --all -- trust/policy/');
+      fleet.commit({ [TWO]: `${text}# altered\n` }, 'altered');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
+      fleet.commit({ [TWO]: text }, 'brought back', 'anna');
+      expect((await readChain(fleet)).summary).toBe('2 -');
+    });
+
+    it('is absent while a version signed by tags is missing', async () => {
+      const fleet = fresh();
+      const { subject } = proposeAndSign(fleet, []);
+      for (const name of ['anna', 'bert']) {
+        const file = join(fleet.dir, 'tag');
+        writeFileSync(file, fleet.message('policy', subject));
+        const tag = `windlass/policy/${name}`;
+        fleet.git('tag', '-u', join(fleet.dir, name), '--cleanup=verbatim', '-F', file, tag);
+      }
+      fleet.git('rm', '-q', TWO);
+      fleet.commit({}, 'removed');
+      expect((await readChain(fleet)).summary).toBe('none policy-missing');
+    });
+
+    it('is absent while the last version, or several versions, are missing', async () => {
+      const fleet = fresh();
+      const { subject } = proposeAndSign(fleet);
+      const three = 'trust/policy/v0003.yaml';
+      fleet.commit({ [three]: fleet.policy(3, '2h') }, 'propose');
+      const last = fleet.subject(three);
+      for (const name of ['anna', 'bert']) fleet.commit({}, fleet.message('policy', last, { policy: subject }), name);
+      fleet.git('rm', '-q', three);
+      fleet.commit({}, 'removed');
+      const one = await readChain(fleet);
+      expect(one.summary).toBe('none policy-missing');
+      expect(one.detail).toContain(last);
+      fleet.git('rm', '-q', TWO);
+      fleet.commit({}, 'removed');
+      const both = await readChain(fleet);
+      expect(both.summary).toBe('none policy-missing');
+      expect(both.detail).toContain(subject);
+    });
+
+    it('ignores a removed proposal that too few old or new admins signed', async () => {
+      const fleet = fresh();
+      proposeAndSign(fleet, ['anna', 'anna', 'mallory', 'cleo']);
+      fleet.git('rm', '-q', TWO);
+      fleet.commit({}, 'abandoned');
+      expect((await readChain(fleet)).summary).toBe('1 -');
+      // The admins change with it, and the new ones never signed.
+      proposeAndSign(
+        fleet,
+        ['anna', 'bert'],
+        fleet.policy(2).replace('members: [anna, bert]', 'members: [anna, cleo]'),
+      );
+      fleet.git('rm', '-q', TWO);
+      fleet.commit({}, 'abandoned');
+      fleet.deleteLedger();
+      expect((await readChain(fleet)).summary).toBe('1 -');
+    });
+
+    it('ignores an alternative successor of an older version', async () => {
+      const fleet = fresh();
+      proposeAndSign(fleet, ['anna', 'bert'], fleet.policy(2, '3h'));
+      proposeAndSign(fleet);
+      expect((await readChain(fleet)).summary).toBe('2 -');
+    });
+  });
+});
+
+/** Returns `ok`, or the reason code and message with which the tip is refused. */
+async function verifyTip(fleet: Fleet): Promise<string> {
+  const { deps, reader } = fleet.ctx;
+  const fault = await checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+  return fault === null ? 'ok' : `${fault.data['reason']}: ${fault.message}`;
+}
+
+describe('a deploy that needs signatures', () => {
+  it('head: accepts only a tip signed by a deployer', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const verdict = () => verifyTip(fleet);
+    const compose = { 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }\n' };
+    fleet.commit(compose);
+    expect(await verdict()).toMatch(/^no-signature:/);
+    fleet.commit({ 'a.txt': '1' }, 'change', 'mallory');
+    expect(await verdict()).toMatch(/^unknown-key:/);
+    fleet.commit({ 'a.txt': '2' }, 'change', 'bert');
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
+    fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
+    expect(await verdict()).toBe('ok');
+  });
+
+  it('head: a permission applies only after the commit that grants it', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const verdict = () => verifyTip(fleet);
+    const compose = { 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }\n' };
+    const text = fleet
+      .policy(2)
+      .replace('stacks: ["*"], requesters: [anna]', 'stacks: ["*"], requesters: [anna, bert]');
+    const subject = createHash('sha256').update(text).digest('hex');
+    const policy = fleet.subject('trust/policy/v0001.yaml');
+    fleet.commit({ 'trust/policy/v0002.yaml': text }, fleet.message('policy', subject, { policy }), 'anna');
+    fleet.commit(compose, fleet.message('policy', subject, { policy }), 'bert');
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
+    // The same applies once the new version is stored in the ledger.
+    const { deps } = fleet.ctx;
+    expect((await loadTrustSnapshot(deps, (await deps.source.tip())!)).chain.effective?.version).toBe(2);
+    expect(await verdict()).toMatch(/^not-a-deployer: .*bert .*anything/);
+    fleet.commit({ 'a.txt': '1' }, 'change', 'bert');
+    expect(await verdict()).toBe('ok');
+  });
+
+  it('head: a version signed by tags does not apply to the commit that adds it', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const text = fleet
+      .policy(2)
+      .replace('stacks: ["*"], requesters: [anna]', 'stacks: ["*"], requesters: [anna, bert]');
+    const subject = createHash('sha256').update(text).digest('hex');
+    fleet.commit({ 'trust/policy/v0002.yaml': text, 'a.txt': '1' }, 'grant and use', 'bert');
+    const file = join(fleet.dir, 'tag');
+    for (const key of ['anna', 'bert']) {
+      writeFileSync(file, fleet.message('policy', subject));
+      fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, `windlass/policy/${key}`);
+    }
+    expect(await verifyTip(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+  });
+
+  describe('with a policy that changes', () => {
+    const compose = { 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }\n' };
+    const DEPLOYERS = 'stacks: ["*"], requesters: [anna]';
+    const sha = (text: string) => createHash('sha256').update(text).digest('hex');
+    const verdict = async (fleet: Fleet): Promise<string> => {
+      const result = await verifyTip(fleet);
+      if (result === 'ok') await fleet.poll();
+      return result;
+    };
+    /** Signs as both admins with tags, so that the branch does not move. */
+    const sign = (fleet: Fleet, subject: string, policy: string): void => {
+      for (const key of ['anna', 'bert']) {
+        const file = join(fleet.dir, 'tag');
+        writeFileSync(file, fleet.message('policy', subject, { policy }));
+        const name = `windlass/policy/${key}-${subject.slice(0, 8)}`;
+        fleet.git('tag', '-u', join(fleet.dir, key), '--cleanup=verbatim', '-F', file, name);
+      }
+    };
+    const begin = async (deploy: 'head' | 'all'): Promise<Fleet> => {
+      const fleet = await open();
+      fleet.commit({}, 'vouch', 'anna');
+      fleet.open(deploy);
+      await fleet.poll();
+      return fleet;
+    };
+
+    it('all: within one push, a permission applies only after it is granted', async () => {
+      const fleet = await begin('all');
+      const text = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+      const start = fleet.git('rev-parse', 'HEAD');
+      const policy = fleet.subject('trust/policy/v0001.yaml');
+      fleet.commit(compose, 'use it', 'bert');
+      fleet.commit({ 'trust/policy/v0002.yaml': text }, 'grant it', 'anna');
+      sign(fleet, sha(text), policy);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+      fleet.git('reset', '-q', '--hard', start);
+      fleet.commit({ 'trust/policy/v0002.yaml': text }, 'grant it', 'anna');
+      fleet.commit(compose, 'use it', 'bert');
+      expect(await verdict(fleet)).toBe('ok');
+    });
+
+    it('head: the deployer of one stack cannot change the hooks or settings of another', async () => {
+      const fleet = await begin('head');
+      const text = `${fleet.policy(2)}  - { operation: deploy, stacks: [shop], requesters: [anna, bert] }\n`.replace(
+        DEPLOYERS,
+        'stacks: [bank], requesters: [anna]',
+      );
+      const bank = 'apiVersion: windlass/v1\nkind: Stack\napp: bank\n';
+      const app = {
+        'apps/bank/app.yaml': 'apiVersion: windlass/v1\nkind: App\nversion: "1"\n',
+        'apps/bank/compose.yaml': compose['stacks/shop/compose.yaml'],
+      };
+      fleet.commit({ ...app, 'stacks/bank.yaml': bank, 'trust/policy/v0002.yaml': text }, 'grant', 'anna');
+      sign(fleet, sha(text), fleet.subject('trust/policy/v0001.yaml'));
+      expect(await verdict(fleet)).toBe('ok');
+      fleet.commit(compose, 'his own', 'bert');
+      expect(await verdict(fleet)).toBe('ok');
+      for (const line of ['hooks: { pre_backup: [{ sleep: 1s }] }', 'backup: { keep: { last: 1 } }']) {
+        fleet.commit({ 'stacks/bank.yaml': `${bank}${line}\n` }, 'not his', 'bert');
+        expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert.* bank/);
+      }
+    });
+
+    it('`trace` identifies the signer of a commit by key', async () => {
+      const fleet = await begin('head');
+      const commits = ['bert', 'mallory', undefined].map((key) => fleet.commit({}, 'change', key));
+      await fleet.poll();
+      expect(await Promise.all(commits.map((oid) => identifyCommitSigner(fleet.ctx.deps, oid)))).toEqual([
+        'bert',
+        null,
+        null,
+      ]);
+    });
+
+    it('all: a permission does not apply before its last required signature', async () => {
+      const fleet = await begin('all');
+      const deploys = (who: string) => `stacks: ["*"], requesters: [${who}]`;
+      const two = fleet.policy(2).replace(DEPLOYERS, deploys('anna, bert'));
+      const one = fleet.subject('trust/policy/v0001.yaml');
+      fleet.commit({ 'trust/policy/v0002.yaml': two }, 'draft', 'anna');
+      sign(fleet, sha(two), one);
+      expect(await verdict(fleet)).toBe('ok');
+      const start = fleet.git('rev-parse', 'HEAD');
+      const three = fleet.policy(3).replace(DEPLOYERS, deploys('anna, bert, cleo'));
+      const buildMessage = () => fleet.message('policy', sha(three), { policy: sha(two) });
+      fleet.commit({ 'trust/policy/v0003.yaml': three }, buildMessage(), 'anna');
+      fleet.commit(compose, 'use it', 'cleo');
+      fleet.commit({}, buildMessage(), 'bert');
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*cleo .*anything/);
+      fleet.git('reset', '-q', '--hard', start);
+      fleet.commit({ 'trust/policy/v0003.yaml': three }, buildMessage(), 'anna');
+      fleet.commit({}, buildMessage(), 'bert');
+      fleet.commit(compose, 'use it', 'cleo');
+      expect(await verdict(fleet)).toBe('ok');
+    });
+
+    it('all: removing a policy file does not hide the early use of a permission', async () => {
+      const fleet = await begin('all');
+      const text = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+      const policy = fleet.subject('trust/policy/v0001.yaml');
+      fleet.commit({ ...compose, 'trust/policy/v0002.yaml': text }, 'grant and use', 'bert');
+      sign(fleet, sha(text), policy);
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+      fleet.git('rm', '-q', 'trust/policy/v0002.yaml');
+      fleet.commit({}, 'hide it', 'anna');
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+    });
+
+    it('head: two versions added in one commit do not apply to that commit', async () => {
+      const fleet = await begin('head');
+      const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+      const one = fleet.subject('trust/policy/v0001.yaml');
+      const three = two.replace('version: 2', 'version: 3').replace(one, sha(two));
+      sign(fleet, sha(two), one);
+      sign(fleet, sha(three), sha(two));
+      fleet.commit(
+        { ...compose, 'trust/policy/v0002.yaml': two, 'trust/policy/v0003.yaml': three },
+        'grant and use',
+        'bert',
+      );
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+    });
+
+    it.each(['head', 'all'] as const)(
+      '%s: a removed deployer cannot regain the permission by signing the policy again',
+      async (deploy) => {
+        const fleet = await begin(deploy);
+        const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+        const one = fleet.subject('trust/policy/v0001.yaml');
+        fleet.commit({ 'trust/policy/v0002.yaml': two }, 'grant', 'anna');
+        sign(fleet, sha(two), one);
+        expect(await verdict(fleet)).toBe('ok');
+        const three = fleet.policy(3).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna]');
+        fleet.commit({ 'trust/policy/v0003.yaml': three }, 'take away', 'anna');
+        sign(fleet, sha(three), sha(two));
+        expect(await verdict(fleet)).toBe('ok');
+        fleet.commit(compose, fleet.message('policy', sha(three), { policy: sha(two) }), 'bert');
+        expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+      },
+    );
+
+    it('all: a permission removed at the tip applies to no commit of the push', async () => {
+      const fleet = await begin('all');
+      const two = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+      const one = fleet.subject('trust/policy/v0001.yaml');
+      fleet.commit({ 'trust/policy/v0002.yaml': two }, 'grant', 'anna');
+      sign(fleet, sha(two), one);
+      expect(await verdict(fleet)).toBe('ok');
+      const three = fleet.policy(3).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna]');
+      fleet.commit(compose, 'while it holds', 'bert');
+      fleet.commit({ 'trust/policy/v0003.yaml': three }, 'take away', 'anna');
+      sign(fleet, sha(three), sha(two));
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert .*anything/);
+    });
+  });
+
+  it('head: rollback, prune and accept cannot bypass verification', async () => {
+    const fleet = await open({ deploy: 'head' });
+    const compose = (version: number) => ({
+      'stacks/shop/compose.yaml': `services: { web: { image: "windlass-test/busybox:${version}" } }\n`,
+    });
+    const good = fleet.commit(compose(1), 'change', 'anna');
+    await fleet.poll();
+    const evil = fleet.commit(compose(2));
+    const { deps } = fleet.ctx;
+    const app = new App(deps);
+    await expect(app.previewPrune()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(app.rollback('shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(app.accept(evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    expect([...deps.store.values('refused/').keys()]).toEqual([]);
+    fleet.git('reset', '-q', '--hard', good);
+    fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
+    await deps.source.fetch();
+    await expect(app.rollback('shop', evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+  });
+
+  it('runs no request while the tip is refused, so an unsigned commit cannot hide a rejection', async () => {
+    const fleet = await open({ deploy: 'head', minDelay: '2h' });
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    fleet.commit({}, 'vouch', 'anna');
+    const { sim } = fleet;
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    try {
+      await sim.run(controller.start());
+      expect(fleet.states()).toEqual({ one: 'scheduled delay-running' });
+      fleet.commit({}, fleet.message('reject', subject), 'cleo');
+      fleet.commit({ 'a.txt': 'anything' });
+      await sim.clock.advance(3 * HOUR);
+      await sim.run(controller.refresh('poll'));
+      expect([fleet.removed, fleet.states()]).toEqual([[], { one: 'scheduled delay-running' }]);
+      const ready = () =>
+        fleet.ctx.deps.store
+          .conditions('@fleet')
+          .map(({ status, reason, message }) => `${status} ${reason} ${message}`);
+      const denied = fleet.git('rev-parse', '--short=12', 'HEAD');
+      expect(ready()).toEqual([expect.stringMatching(`^False NotVerified .*${denied}.*not signed`)]);
+      const next = fleet.commit({ 'a.txt': 'anything else' });
+      await sim.run(controller.refresh('poll'));
+      expect(ready()).toEqual([expect.stringContaining(next.slice(0, 12))]);
+      fleet.commit({}, 'vouch', 'anna');
+      await sim.run(controller.refresh('poll'));
+      expect(ready()).toEqual(['True Succeeded ']);
+      fleet.commit({}, 'vouch', 'anna');
+      await sim.run(controller.refresh('poll'));
+      expect([fleet.removed, fleet.states()]).toEqual([[], { one: 'rejected rejected-by-approver' }]);
+    } finally {
+      await controller.stop();
+    }
+  });
+
+  it('runs no request while the source is unreachable', async () => {
+    const fleet = await open({ minDelay: '2h' });
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.approve(subject, 'cleo');
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    try {
+      await fleet.sim.run(controller.start());
+      renameSync(fleet.bare, `${fleet.bare}.away`);
+      await fleet.sim.clock.advance(3 * HOUR);
+      await fleet.sim.run(controller.refresh('poll'));
+      expect(fleet.removed).toEqual([]);
+      renameSync(`${fleet.bare}.away`, fleet.bare);
+      await fleet.sim.run(controller.refresh('poll'));
+      expect(fleet.removed).toEqual(['shop_data']);
+    } finally {
+      await controller.stop();
+    }
+  });
+
+  it('an oversized policy file blocks no request', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    fleet.approve(subject, 'bert');
+    fleet.commit({ 'trust/policy/v0002.yaml': `# ${'x'.repeat(2_000_000)}\n` });
+    fleet.approve(subject, 'cleo');
+    expect(await fleet.poll()).toEqual({ one: 'succeeded done' });
+  });
+
+  it('verifies the already accepted tip when signatures become required', async () => {
+    const fleet = await open();
+    fleet.open('head');
+    const verdict = async () =>
+      checkRevisionSignatures(fleet.ctx, await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch()));
+    expect((await verdict())?.code).toBe('NOT_VERIFIED');
+    fleet.open('all');
+    expect((await verdict())?.code).toBe('NOT_VERIFIED');
+    fleet.commit({}, 'vouch', 'anna');
+    fleet.open('head');
+    expect(await verdict()).toBeNull();
+    await fleet.poll();
+    expect(await verdict()).toBeNull();
+  });
+
+  it('refuses a signed tip that does not descend from the genesis commit', async () => {
+    const fleet = await open({ deploy: 'head' });
+    fleet.git('checkout', '-q', '--orphan', 'other');
+    const tip = fleet.commit({ 'a.txt': '1' }, 'another history', 'anna');
+    const { deps, reader } = fleet.ctx;
+    await deps.source.fetch();
+    expect((await checkRevisionSignatures(fleet.ctx, await reader.read(tip)))?.data).toMatchObject({
+      reason: 'tip-not-from-genesis',
+    });
+    await expect(new App(deps).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+  });
+
+  it('all: the history before the anchor needs no signature, and everything after it does', async () => {
+    const fleet = await open({ deploy: 'all' });
+    const { deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    await expect(verifyDeploy(deps, snapshot, null)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    fleet.git('reset', '-q', '--hard', fleet.genesis);
+    fleet.commit({ 'trust/policy/v0001.yaml': fleet.policy(1) }, 'begin', 'anna');
+    const signed = await reader.read(await deps.source.fetch());
+    expect(await verifyDeploy(deps, signed, null)).toEqual({ signer: 'anna' });
+  });
+
+  it('all: refuses an oversized commit without a repository error', async () => {
+    const fleet = await open({ deploy: 'all' });
+    const before = await fleet.ctx.reader.read(await fleet.ctx.deps.source.fetch());
+    fleet.commit({ 'a.txt': '1' }, `large\n\n${'x'.repeat(9 * 1024 * 1024)}`, 'anna');
+    fleet.commit({ 'a.txt': '2' }, 'change', 'anna');
+    const { deps, reader } = fleet.ctx;
+    const snapshot = await reader.read(await deps.source.fetch());
+    expect((await checkRevisionSignatures(fleet.ctx, snapshot, before))?.data['reason']).toBe('object-too-large');
+    fleet.request('one');
+    await acceptRevision(deps, await deps.source.fetch());
+    expect(await fleet.poll()).toEqual({ one: 'awaitingApprovals approvals-missing' });
+  });
+
+  it('all: a controller continues past unsigned commits once the operator accepts a signed tip', async () => {
+    const fleet = await open({ deploy: 'all' });
+    const { sim } = fleet;
+    fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
+    const controller = new Controller({ deps: fleet.ctx.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    const ready = () => fleet.ctx.deps.store.conditions('@fleet').map(({ status, reason }) => `${status} ${reason}`);
+    try {
+      await sim.run(controller.start());
+      fleet.commit({ 'a.txt': '2' });
+      const tip = fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
+      await sim.run(controller.refresh('poll'));
+      expect(ready()).toEqual(['False NotVerified']);
+      await acceptRevision(fleet.ctx.deps, tip, { rewritten: true });
+      await sim.run(controller.refresh('poll'));
+      expect(ready()).toEqual(['True Succeeded']);
+      const unsigned = fleet.commit({ 'a.txt': '4' });
+      await sim.run(controller.refresh('poll'));
+      await acceptRevision(fleet.ctx.deps, unsigned, { rewritten: true });
+      await sim.run(controller.refresh('poll'));
+      expect(ready()).toEqual(['False NotVerified']);
+    } finally {
+      await controller.stop();
+    }
+  });
+
+  it('all: one unsigned commit in between refuses the rest', async () => {
+    const fleet = await open({ deploy: 'all' });
+    const { deps, reader } = fleet.ctx;
+    const verdict = async () => checkRevisionSignatures(fleet.ctx, await reader.read(await deps.source.fetch()));
+    fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
+    expect(await verdict()).toBeNull();
+    fleet.commit({ 'a.txt': '2' }, 'change');
+    fleet.commit({ 'a.txt': '3' }, 'change', 'anna');
+    expect((await verdict())?.code).toBe('NOT_VERIFIED');
+  });
+});

@@ -1,0 +1,127 @@
+// A test environment with a simulated engine, source and clock. The state store and project folders are real files.
+// `crash()` discards the process's memory and reopens the same files, as after kill -9.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
+import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts';
+import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
+import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { Fault } from '../../src/core/fault.ts';
+import { needsWork, OperationContext } from '../../src/operations/context.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy/deploy.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
+import { openSimContainerEngine } from './docker/container-engine.ts';
+import { openSimJobRunner } from './docker/job-runner.ts';
+import { SimWorld } from './docker/world.ts';
+import { memoryFolder } from './memory-folder.ts';
+import { MemorySource } from './memory-source.ts';
+import { SimulatedClock } from './simulated-clock.ts';
+
+export class SimEnvironment {
+  readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-sim-'));
+  readonly clock: SimulatedClock;
+  readonly world: SimWorld;
+  readonly source = new MemorySource();
+  readonly hidden: string[] = [];
+  hostFiles = new LocalHostFiles();
+  deps: Dependencies;
+  ctx: OperationContext;
+
+  constructor(seed = 1) {
+    this.clock = new SimulatedClock({ seed });
+    this.world = new SimWorld({ clock: this.clock, seed: String(seed) });
+    this.deps = this.#open();
+    this.ctx = new OperationContext(this.deps);
+  }
+
+  #open(): Dependencies {
+    return {
+      clock: this.clock,
+      plaintextFiles: localPlaintextFiles,
+      files: new ProjectFolders(this.dir),
+      hostFiles: this.hostFiles,
+      engine: openSimContainerEngine(this.world),
+      jobs: openSimJobRunner(this.world),
+      net: { http: () => Promise.reject(new Fault('HOOK_FAILED', 'no network here')), lookup: async () => [] },
+      store: openStore({ directory: this.dir }),
+      vault: null,
+      payloads: null,
+      archives: null,
+      trust: null,
+      source: this.source,
+      settings: {
+        stateDir: this.dir,
+        settleMs: 1_000,
+        settleSamples: 2,
+        pruneLimit: 0.3,
+        concurrency: 4,
+        timeoutMs: 600_000,
+        windows: [],
+        version: '0.0.0',
+        nodes: { local: { hostname: 'sim', ip: '10.0.0.1' } },
+        bundled: {},
+        owner: 'test',
+        hasEnded: () => false,
+      },
+      redact: (text) => this.hidden.reduce((out, secret) => out.replaceAll(secret, '[redacted]'), text),
+      hide: (value) => void this.hidden.push(value),
+    };
+  }
+
+  /** Restarts with another overlay. */
+  useOverlay(overlay: string | null, envFileDirectories: readonly string[] = []): void {
+    this.hostFiles = new LocalHostFiles(overlay, envFileDirectories);
+    this.crash();
+  }
+
+  crash(): void {
+    this.deps.store.close();
+    this.deps = this.#open();
+    this.ctx = new OperationContext(this.deps);
+  }
+
+  async evaluate(): Promise<readonly StackEvaluation[]> {
+    const snapshot = await this.ctx.reader.read(await this.source.fetch());
+    return this.ctx.evaluate(
+      [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()],
+      snapshot,
+      await this.ctx.observer.observe('all'),
+    );
+  }
+
+  /** Deploys every deployable stack that needs work, while advancing the simulated clock. */
+  async apply(options: Pick<DeployOptions, 'superseded' | 'progress'> = {}): Promise<DeployOutcome | null> {
+    const judged = (await this.evaluate())
+      .filter((evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged')
+      .filter(needsWork);
+    const [first] = judged;
+    if (!first) return null;
+    return this.run(
+      deploy({ ...options, ctx: this.ctx, stacks: judged, layers: first.snapshot.fleet.layers, trigger: 'test' }),
+    );
+  }
+
+  /**
+   * Advances the simulated clock until `work` ends. The clock pauses during real I/O and key generation, so that no
+   * deadline expires because of them.
+   */
+  async run<T>(work: Promise<T>): Promise<T> {
+    let ended = false;
+    const end = (): void => {
+      ended = true;
+    };
+    work.then(end, end);
+    while (!ended) {
+      await new Promise((resolve) => setImmediate(resolve));
+      if (!ended && !process.getActiveResourcesInfo().some((name) => /^FSReq|Job|Request$/.test(name)))
+        await this.clock.advance(50);
+    }
+    return work;
+  }
+
+  dispose(): void {
+    this.deps.store.close();
+    rmSync(this.dir, { recursive: true, force: true });
+  }
+}
