@@ -138,7 +138,7 @@ function checkObject(
 ): Outcome | Promise<Outcome> {
   if (roots.refusal) throw new Refusal(roots.refusal.code, roots.refusal.detail);
   const clock = { now: now.getTime() / 1000, skewSeconds: options.skewSeconds ?? SKEW_SECONDS };
-  if (!Number.isFinite(clock.at) || !Number.isFinite(clock.skewSeconds)) throw new Refusal('bad-time');
+  if (!Number.isFinite(clock.now) || !Number.isFinite(clock.skewSeconds)) throw new Refusal('bad-time');
   const strict = options.strict === true;
 
   const parsed = parseObject(object, strict, options.maxBytes ?? MAX_OBJECT_BYTES);
