@@ -1,4 +1,4 @@
-// The walls of the house, checked on the code itself: who may import whom, what the core may not do, where programs may start.
+// Checks the architecture rules on the source: import directions, a pure core, and where processes may be started.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -7,8 +7,8 @@ import { FAULTS } from '../src/core/fault.ts';
 const ROOT = resolve(import.meta.dirname, '..');
 const SRC = join(ROOT, 'src');
 
-/** Room → what of ours it may import. `*` = all. */
-const MAY: Record<string, readonly string[]> = {
+/** The project paths that each module may import. `*` allows all of them. */
+const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   core: ['core'],
   ports: ['core', 'ports'],
   adapters: ['core', 'ports', 'adapters'],
@@ -16,7 +16,7 @@ const MAY: Record<string, readonly string[]> = {
   refs: ['core', 'ports', 'refs'],
   hooks: ['core', 'ports', 'refs', 'hooks'],
   operations: ['core', 'ports', 'engine', 'refs', 'operations'],
-  // Hooks fire on operations, never on primitives: one door.
+  // Hooks run around whole operations, never around single engine calls, so they have one entry point.
   'operations/hooks': ['core', 'ports', 'engine', 'refs', 'hooks', 'operations'],
   controller: ['core', 'ports', 'operations', 'controller', 'engine/observer.ts'],
   surface: ['core', 'ports', 'operations', 'controller', 'engine', 'surface'],
@@ -27,7 +27,7 @@ const MAY: Record<string, readonly string[]> = {
   main: ['*'],
 };
 
-/** Libraries that only one room may know. */
+/** Libraries that only the listed folders may import. */
 const CONFINED: Record<string, readonly string[]> = {
   execa: ['adapters/process'],
   xstate: ['hooks', 'core/request'],
@@ -44,13 +44,13 @@ const CONFINED: Record<string, readonly string[]> = {
   'node:child_process': ['adapters/process'],
 };
 
-/** Files that are entered from outside the import graph. */
+/** Entry points, which need no importer. */
 const ENTRIES = new Set(['main.ts', 'select-node.ts']);
 
-function filesBelow(folder: string): string[] {
+function listFiles(folder: string): string[] {
   return readdirSync(folder).flatMap((name) => {
     const path = join(folder, name);
-    return statSync(path).isDirectory() ? filesBelow(path) : path.endsWith('.ts') ? [path] : [];
+    return statSync(path).isDirectory() ? listFiles(path) : path.endsWith('.ts') ? [path] : [];
   });
 }
 
@@ -61,10 +61,10 @@ interface Import {
   readonly typeOnly: boolean;
 }
 
-const FILES = filesBelow(SRC);
+const FILES = listFiles(SRC);
 const TEXTS = new Map(FILES.map((file) => [file, readFileSync(file, 'utf8')]));
 
-function importsOf(file: string): Import[] {
+function findImports(file: string): Import[] {
   const text = TEXTS.get(file)!;
   const found: Import[] = [];
   for (const match of text.matchAll(
@@ -83,33 +83,34 @@ function importsOf(file: string): Import[] {
 }
 
 const inSrc = (path: string): string => relative(SRC, path);
-const roomOf = (path: string): string => inSrc(path).split('/')[0]!.replace(/\.ts$/, '');
-const at = (found: Import): string => `src/${inSrc(found.file)}:${found.line}`;
-const ALL = FILES.flatMap(importsOf);
-const OURS = ALL.filter((one) => one.target.startsWith('.')).map((one) => ({
-  ...one,
-  path: resolve(dirname(one.file), one.target),
+const getModule = (path: string): string => inSrc(path).split('/')[0]!.replace(/\.ts$/, '');
+const formatPosition = (found: Import): string => `src/${inSrc(found.file)}:${found.line}`;
+const IMPORTS = FILES.flatMap(findImports);
+const LOCAL_IMPORTS = IMPORTS.filter((edge) => edge.target.startsWith('.')).map((edge) => ({
+  ...edge,
+  path: resolve(dirname(edge.file), edge.target),
 }));
 
-describe('the house', () => {
-  it('imports only along the arrows of the table', () => {
-    const breaches = OURS.filter((one) => {
-      const allowed = MAY[dirname(inSrc(one.file))] ?? MAY[roomOf(one.file)];
+describe('source layout', () => {
+  it('follows the import rules', () => {
+    const violations = LOCAL_IMPORTS.filter((edge) => {
+      const allowed = ALLOWED_IMPORTS[dirname(inSrc(edge.file))] ?? ALLOWED_IMPORTS[getModule(edge.file)];
       if (!allowed) return true;
-      const target = inSrc(one.path);
+      const target = inSrc(edge.path);
       return !allowed.some(
         (name) => name === '*' || target === name || target.startsWith(`${name}/`) || target === `${name}.ts`,
       );
     }).map(
-      (one) =>
-        `${at(one)} imports ${inSrc(one.path)}: ${roomOf(one.file)} may import ${MAY[roomOf(one.file)]?.join(', ') ?? 'nothing: it is no room of the table'}`,
+      (edge) =>
+        `${formatPosition(edge)} imports ${inSrc(edge.path)}: ${getModule(edge.file)} may import ${ALLOWED_IMPORTS[getModule(edge.file)]?.join(', ') ?? 'nothing: add the module to ALLOWED_IMPORTS'}`,
     );
-    expect(breaches).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  it('has no cycle of imports', () => {
+  it('has no import cycle', () => {
     const edges = new Map<string, string[]>();
-    for (const one of OURS) if (!one.typeOnly) edges.set(one.file, [...(edges.get(one.file) ?? []), one.path]);
+    for (const edge of LOCAL_IMPORTS)
+      if (!edge.typeOnly) edges.set(edge.file, [...(edges.get(edge.file) ?? []), edge.path]);
     const done = new Set<string>();
     const cycles: string[] = [];
     const visit = (file: string, path: readonly string[]): void => {
@@ -125,37 +126,40 @@ describe('the house', () => {
     expect(cycles).toEqual([]);
   });
 
-  it('holds no file that nobody imports', () => {
-    // The simulated world and the plan engine's parts are there for whoever wants them: a test counts as somebody.
-    const forAll = /^(adapters\/(sim|clock)|engine)\//;
-    const outside = [...filesBelow(join(ROOT, 'test')), ...filesBelow(join(ROOT, 'bench'))].flatMap((file) =>
+  it('has no unused file', () => {
+    // The plan engine is also a library, so an import by a test counts as a use.
+    const library = /^engine\//;
+    const outside = [...listFiles(join(ROOT, 'test')), ...listFiles(join(ROOT, 'bench'))].flatMap((file) =>
       [...readFileSync(file, 'utf8').matchAll(/from '(\.[^']+)'/g)].map((match) => resolve(dirname(file), match[1]!)),
     );
-    const imported = new Set([...OURS.map((one) => one.path), ...outside.filter((path) => forAll.test(inSrc(path)))]);
+    const imported = new Set([
+      ...LOCAL_IMPORTS.map((edge) => edge.path),
+      ...outside.filter((path) => library.test(inSrc(path))),
+    ]);
     const orphans = FILES.filter((file) => !imported.has(file) && !ENTRIES.has(inSrc(file))).map(inSrc);
     expect(orphans).toEqual([]);
   });
 
-  it('keeps each library in its one room', () => {
-    const breaches = ALL.filter((one) => {
-      const rooms = CONFINED[one.target] ?? CONFINED[one.target.split('/')[0]!];
-      return rooms && !one.typeOnly && !rooms.some((room) => inSrc(one.file).startsWith(`${room}/`));
-    }).map((one) => `${at(one)} imports ${one.target}`);
-    expect(breaches).toEqual([]);
+  it('confines each library to its folders', () => {
+    const violations = IMPORTS.filter((edge) => {
+      const folders = CONFINED[edge.target] ?? CONFINED[edge.target.split('/')[0]!];
+      return folders && !edge.typeOnly && !folders.some((folder) => inSrc(edge.file).startsWith(`${folder}/`));
+    }).map((edge) => `${formatPosition(edge)} imports ${edge.target}`);
+    expect(violations).toEqual([]);
   });
 
-  it('lets the core neither read, wait, look at a clock nor roll dice', () => {
+  it('keeps I/O, timers, the clock and randomness out of core', () => {
     const forbidden: readonly [RegExp, string][] = [
       [/from 'node:(?!crypto|buffer|path')[a-z_/]+'/, 'a node module other than crypto, buffer and path'],
       [/\bDate\.now\(|\bnew Date\(\s*\)|performance\.now\(/, 'the clock'],
-      [/\bMath\.random\(|randomBytes\(|randomUUID\(|getRandomValues\(/, 'chance'],
+      [/\bMath\.random\(|randomBytes\(|randomUUID\(|getRandomValues\(/, 'randomness'],
       [/\bprocess\.(?!exitCode)\w+/, 'the process'],
       [/\bsetTimeout\(|\bsetInterval\(|\bsetImmediate\(/, 'a timer'],
       [/\bawait\b/, 'await'],
     ];
-    const breaches: string[] = [];
-    for (const file of FILES.filter((path) => roomOf(path) === 'core')) {
-      // OpenPGP.js answers with promises; its one file says so in its header.
+    const violations: string[] = [];
+    for (const file of FILES.filter((path) => getModule(path) === 'core')) {
+      // OpenPGP.js has only an asynchronous API.
       const asynchronous = /\/openpgp[\w-]*\.ts$/.test(file);
       TEXTS.get(file)!
         .split('\n')
@@ -163,34 +167,34 @@ describe('the house', () => {
           if (/^\s*(\/\/|\*|\/\*)/.test(line)) return;
           for (const [pattern, what] of forbidden)
             if (pattern.test(line) && !(asynchronous && what === 'await'))
-              breaches.push(`src/${inSrc(file)}:${index + 1} uses ${what}`);
+              violations.push(`src/${inSrc(file)}:${index + 1} uses ${what}`);
         });
     }
-    expect(breaches).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
   it('starts programs in adapters/process only, and never through a shell', () => {
-    const breaches: string[] = [];
+    const violations: string[] = [];
     for (const file of FILES)
       TEXTS.get(file)!
         .split('\n')
         .forEach((line, index) => {
           if (/^\s*(\/\/|\*|\/\*)/.test(line)) return;
           if (/shell:\s*true|\bexecSync\(|\bnew Function\(|\beval\(/.test(line))
-            breaches.push(`src/${inSrc(file)}:${index + 1}`);
+            violations.push(`src/${inSrc(file)}:${index + 1}`);
         });
-    expect(breaches).toEqual([]);
+    expect(violations).toEqual([]);
   });
 
-  it('gives every fault a cure', () => {
+  it('has a help text for every error code', () => {
     for (const [code, row] of Object.entries(FAULTS)) expect(row.help.length, code).toBeGreaterThan(10);
   });
 
-  it('opens every file with what it decides or does', () => {
+  it('starts every file with a header comment', () => {
     expect(FILES.filter((file) => !/^(#!.*\n)?\/\//.test(TEXTS.get(file)!)).map(inSrc)).toEqual([]);
   });
 
-  it('calls no file utils, helpers, manager, types or index', () => {
+  it('names no file utils, helpers, manager, types or index', () => {
     expect(FILES.map(inSrc).filter((file) => /(^|\/)(utils?|helpers?|manager|types|index)\.ts$/.test(file))).toEqual(
       [],
     );
