@@ -19,7 +19,7 @@ const opened = await openDependencies({
   settleSamples: 2,
 });
 const world = new SimWorld({ clock: opened.clock });
-const house = { ...opened, runtime: openSimContainerEngine(world) };
+const house = { ...opened, engine: openSimContainerEngine(world) };
 const controller = new Controller({ deps: house, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
 let mostMib = 0;
 const watch = setInterval(() => {

@@ -14,7 +14,7 @@ export async function benchHeal(): Promise<readonly Row[]> {
     let heard: (() => void) | null = null;
     const house = {
       ...opened,
-      runtime: new Proxy(opened.engine, {
+      engine: new Proxy(opened.engine, {
         get(target, key, receiver) {
           const value = Reflect.get(target, key, receiver);
           if (key !== 'start') return value;

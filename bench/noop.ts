@@ -15,7 +15,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
   const fleet = new BenchFleet(size);
   try {
     const opened = await fleet.open();
-    const house = real ? opened : { ...opened, runtime: openSimContainerEngine(new SimWorld({ clock: opened.clock })) };
+    const house = real ? opened : { ...opened, engine: openSimContainerEngine(new SimWorld({ clock: opened.clock })) };
     const bench = new OperationContext(house);
     const at = await bench.reader.read(await house.source.fetch());
     const names = [...at.fleet.stacks.keys()];
