@@ -1,5 +1,6 @@
-// What a backup and a restore cost: a volume of one GiB (WINDLASS_BENCH_BACKUP_MIB sets another size) against `docker run … tar | zstd` of the same
-// volume and back, the same again unchanged, and how much memory it takes. The stack rests meanwhile, so both read the same bytes.
+// Measures the time and memory of a backup, an unchanged backup and a restore, against `docker run … tar | zstd`.
+// The volume has 1 GiB unless WINDLASS_BENCH_BACKUP_MIB is set. The service writes nothing, so both read the same
+// bytes.
 import { spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ArchiveCatalog } from '../src/operations/archive/catalog.ts';
@@ -14,26 +15,26 @@ import { median, type Row, round } from './rig.ts';
 
 const RUNS = 3;
 const PEER = 'docker run --log-driver none … tar | zstd -3';
-const PEER_BACK = 'zstd -d | docker run -i … tar -x';
+const PEER_RESTORE = 'zstd -d | docker run -i … tar -x';
 const MIB = 1024 * 1024;
 const IMAGE = 'windlass-test/busybox:1';
 
-function sizeMib(): number {
-  const said = Number(process.env['WINDLASS_BENCH_BACKUP_MIB'] ?? 1024);
-  if (!Number.isInteger(said) || said < 8 || said > 65_536)
-    throw new Error('WINDLASS_BENCH_BACKUP_MIB is a whole number from 8 to 65536');
-  return said;
+function readSizeMib(): number {
+  const mib = Number(process.env['WINDLASS_BENCH_BACKUP_MIB'] ?? 1024);
+  if (!Number.isInteger(mib) || mib < 8 || mib > 65_536)
+    throw new Error('WINDLASS_BENCH_BACKUP_MIB must be an integer from 8 to 65536');
+  return mib;
 }
 
-/** Half of it cannot be compressed, half can by much: files of 4 MiB. */
-const fill = (files: number): string =>
+/** Returns a script that writes 4 MiB files: half of them random, half highly compressible. */
+const buildFillScript = (files: number): string =>
   `i=0; while [ $i -lt ${files / 2} ]; do
      dd if=/dev/urandom of=/data/random-$i bs=1M count=4 2>/dev/null
      yes "line $i of a file that repeats itself" | head -c 4194304 >/data/text-$i
      i=$((i + 1)); done`;
 
 export async function benchBackup(): Promise<readonly Row[]> {
-  const mib = sizeMib();
+  const mib = readSizeMib();
   const fleet = new BenchFleet(1);
   const name = fleet.names[0]!;
   const volume = `${name}_data`;
@@ -50,91 +51,91 @@ export async function benchBackup(): Promise<readonly Row[]> {
 volumes: { data: {} }
 `,
     });
-    const house = await fleet.open(0);
-    const bench = new OperationContext(house);
-    await house.source.fetch();
-    const at = await bench.reader.read(commit);
-    const judged = (await bench.evaluate([name], at, await bench.observer.observe([name]))).filter(
-      (one): one is EvaluatedStack => one.kind === 'judged',
+    const deps = await fleet.open(0);
+    const ctx = new OperationContext(deps);
+    await deps.source.fetch();
+    const snapshot = await ctx.reader.read(commit);
+    const stacks = (await ctx.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
+      (stack): stack is EvaluatedStack => stack.kind === 'judged',
     );
-    const { failures } = await deploy({ ctx: bench, stacks: judged, layers: [[name]], trigger: 'bench' });
+    const { failures } = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
     if (failures.size > 0) throw [...failures.values()][0];
-    docker('exec', `${name}-web-1`, 'sh', '-c', fill(mib / 4));
+    docker('exec', `${name}-web-1`, 'sh', '-c', buildFillScript(mib / 4));
 
-    const shell = (line: string): number => {
-      const began = performance.now();
+    const timeShell = (line: string): number => {
+      const startedAt = performance.now();
       const { status, stderr } = spawnSync('bash', ['-o', 'pipefail', '-c', line], { encoding: 'utf8' });
       if (status !== 0) throw new Error(`the peer failed: ${stderr}`);
-      return performance.now() - began;
+      return performance.now() - startedAt;
     };
     const packed = `${fleet.dir}/peer.tar.zst`;
-    // Without a log driver: the engine would write all of it into its log as well, five times slower.
-    const inside = `docker run --rm --log-driver none --network none`;
-    const peer = (): number =>
-      shell(
-        `${inside} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
+    // With a log driver the engine would also log the whole stream, which is five times slower.
+    const dockerRun = `docker run --rm --log-driver none --network none`;
+    const timePeerBackup = (): number =>
+      timeShell(
+        `${dockerRun} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
       );
-    const peerBack = (run: number): number => {
-      const back = `${name}_peer${run}`;
-      const took = shell(
-        `zstd -dcq ${packed} | ${inside} -i -v ${back}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
+    const timePeerRestore = (run: number): number => {
+      const target = `${name}_peer${run}`;
+      const elapsedMs = timeShell(
+        `zstd -dcq ${packed} | ${dockerRun} -i -v ${target}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
       );
-      docker('volume', 'rm', back);
-      return took;
+      docker('volume', 'rm', target);
+      return elapsedMs;
     };
     const signal = new AbortController().signal;
-    let mostRss = 0;
-    let readBy = '';
+    let peakRss = 0;
+    let transports = '';
     let newest = '';
-    const oursBack = async (): Promise<number> => {
-      const began = performance.now();
-      const answer = await planRestore(bench, { stack: name, archive: newest, safety: 'none' }, signal);
-      if (answer.kind === 'wait') throw new Error(answer.why);
-      const none = (): Promise<string> => Promise.reject(new Error('no safety archive is asked for'));
-      await restore(bench, answer.plan, { signal, backup: none });
-      return performance.now() - began;
+    const timeRestore = async (): Promise<number> => {
+      const startedAt = performance.now();
+      const result = await planRestore(ctx, { stack: name, archive: newest, safety: 'none' }, signal);
+      if (result.kind === 'wait') throw new Error(result.why);
+      const rejectBackup = (): Promise<string> => Promise.reject(new Error('unexpected safety backup'));
+      await restore(ctx, result.plan, { signal, backup: rejectBackup });
+      return performance.now() - startedAt;
     };
-    const ours = async (): Promise<number> => {
+    const timeBackup = async (): Promise<number> => {
       const watch = new AbortController();
       const watching = (async () => {
         while (!watch.signal.aborted) {
-          mostRss = Math.max(mostRss, process.memoryUsage.rss());
+          peakRss = Math.max(peakRss, process.memoryUsage.rss());
           await sleep(50);
         }
       })();
-      const began = performance.now();
-      const { archive } = await backup(bench, name, { signal });
-      const took = performance.now() - began;
+      const startedAt = performance.now();
+      const { archive } = await backup(ctx, name, { signal });
+      const elapsedMs = performance.now() - startedAt;
       newest = archive;
-      const { manifest } = await new ArchiveCatalog(house).show(archive).then(({ read }) => read);
-      if ('payloads' in manifest) readBy = manifest.payloads.map((one) => one.way).join(', ');
+      const { manifest } = await new ArchiveCatalog(deps).show(archive).then(({ read }) => read);
+      if ('payloads' in manifest) transports = manifest.payloads.map((payload) => payload.way).join(', ');
       watch.abort();
       await watching;
-      return took;
+      return elapsedMs;
     };
 
     const first: number[] = [];
     const peers: number[] = [];
-    const again: number[] = [];
-    const back: number[] = [];
-    const peersBack: number[] = [];
-    const restRss = process.memoryUsage.rss();
+    const unchanged: number[] = [];
+    const restores: number[] = [];
+    const peerRestores: number[] = [];
+    const idleRss = process.memoryUsage.rss();
     for (let run = 0; run < RUNS; run++) {
-      // One file differs, so that the payload is another one and is stored anew.
+      // Change one file, so that the payload is not deduplicated.
       docker('exec', `${name}-web-1`, 'sh', '-c', `echo ${run} >/data/run`);
-      peers.push(peer());
-      first.push(await ours());
-      again.push(await ours());
+      peers.push(timePeerBackup());
+      first.push(await timeBackup());
+      unchanged.push(await timeBackup());
       // Each payload is about as large as the volume.
-      for (const { id } of await house.archives!.store.list())
-        if (run < RUNS - 1 || id !== newest) await house.archives!.store.remove(id);
-      await house.archives!.store.collect();
+      for (const { id } of await deps.archives!.store.list())
+        if (run < RUNS - 1 || id !== newest) await deps.archives!.store.remove(id);
+      await deps.archives!.store.collect();
     }
     for (let run = 0; run < RUNS; run++) {
-      peersBack.push(peerBack(run));
-      back.push(await oursBack());
+      peerRestores.push(timePeerRestore(run));
+      restores.push(await timeRestore());
     }
-    const way = `${mib} MiB, half of it random, read by ${readBy}; RSS ${Math.round(restRss / MIB)} → at most ${Math.round(mostRss / MIB)} MiB; stop and start of the service are in it; median of ${RUNS}`;
+    const note = `${mib} MiB, half of it random, read by ${transports}; RSS ${Math.round(idleRss / MIB)} MiB, peak ${Math.round(peakRss / MIB)} MiB; includes stopping and starting the service; median of ${RUNS}`;
     const peerMs = round(median(peers));
     return [
       {
@@ -146,33 +147,33 @@ volumes: { data: {} }
         ratio: round(median(peers) / median(first)),
         // At least 0.8 times as fast as the peer.
         budgetMs: round(median(peers) / 0.8),
-        note: way,
+        note,
       },
       {
         bench: 'backup-unchanged',
         stacks: 1,
-        oursMs: round(median(again)),
+        oursMs: round(median(unchanged)),
         peer: PEER,
         peerMs,
-        ratio: round(median(peers) / median(again)),
+        ratio: round(median(peers) / median(unchanged)),
         budgetMs: null,
         note: 'the same data a second time: read and packed again, stored once',
       },
       {
         bench: 'restore',
         stacks: 1,
-        oursMs: round(median(back)),
-        peer: PEER_BACK,
-        peerMs: round(median(peersBack)),
-        ratio: round(median(peersBack) / median(back)),
+        oursMs: round(median(restores)),
+        peer: PEER_RESTORE,
+        peerMs: round(median(peerRestores)),
+        ratio: round(median(peerRestores) / median(restores)),
         budgetMs: null,
-        note: 'planned, written beside the live volume, read again and compared, switched to, up and ready; without a safety archive',
+        note: 'plan, extract to a new volume, verify, switch and wait until ready; no safety archive',
       },
     ];
   } finally {
     await fleet.dispose();
-    // Restores left generations of it.
-    const left = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
-    for (const one of left.split('\n').filter(Boolean)) docker('volume', 'rm', '-f', one);
+    // Each restore retained the previous generation of the volume.
+    const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
+    for (const retained of volumes.split('\n').filter(Boolean)) docker('volume', 'rm', '-f', retained);
   }
 }

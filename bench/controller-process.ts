@@ -1,4 +1,4 @@
-// A controller in a process of its own, for `memory.ts`: everything is real but the engine. Says on stdout what it takes, one JSON line.
+// Runs a controller for `memory.ts` and prints its memory use as one JSON line. Only the engine is simulated.
 //   node bench/controller-process.ts REPOSITORY STATE-DIRECTORY STACK…
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HEAP_CHECK_INTERVAL_MS, keepHeapSmall } from '../src/cli/heap-limit.ts';
@@ -8,7 +8,7 @@ import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import { SimWorld } from '../test/sim/docker/world.ts';
 
 const [repository = '', stateDir = '', ...names] = process.argv.slice(2);
-const SWEEPS = 5;
+const RESYNCS = 5;
 const rssMib = (): number => Math.round(process.memoryUsage.rss() / 2 ** 20);
 
 keepHeapSmall();
@@ -19,25 +19,25 @@ const opened = await openDependencies({
   settleSamples: 2,
 });
 const world = new SimWorld({ clock: opened.clock });
-const house = { ...opened, engine: openSimContainerEngine(world) };
-const controller = new Controller({ deps: house, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
-let mostMib = 0;
-const watch = setInterval(() => {
-  mostMib = Math.max(mostMib, rssMib());
+const deps = { ...opened, engine: openSimContainerEngine(world) };
+const controller = new Controller({ deps, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
+let peakMib = 0;
+const sampler = setInterval(() => {
+  peakMib = Math.max(peakMib, rssMib());
 }, 100);
 await controller.start();
-// After a restart the conditions are there before the engine was looked at.
+// After a restart the stored conditions are Ready before the controller has observed the engine.
 const isReady = (name: string): boolean =>
   world.containersOf(name).length > 0 &&
-  house.store.conditions(name).some((one) => one.type === 'Ready' && one.status === 'True');
+  deps.store.conditions(name).some((condition) => condition.type === 'Ready' && condition.status === 'True');
 while (!names.every(isReady)) await sleep(1_000);
-for (let sweep = 0; sweep < SWEEPS; sweep++) {
+for (let resync = 0; resync < RESYNCS; resync++) {
   await controller.resync('bench', true);
   await sleep(200);
 }
 await sleep(4 * HEAP_CHECK_INTERVAL_MS);
-clearInterval(watch);
-process.stdout.write(`${JSON.stringify({ mostMib, restMib: rssMib() })}\n`);
+clearInterval(sampler);
+process.stdout.write(`${JSON.stringify({ peakMib, idleMib: rssMib() })}\n`);
 await controller.stop();
 await opened.close();
 process.exit(0);

@@ -1,4 +1,4 @@
-// What a deploy costs over a bare `docker compose up -d --wait`, and how soon a push starts to converge.
+// Measures a deploy's overhead over `docker compose up -d --wait`, and the time from a push to the converge step.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { Controller } from '../src/controller/controller.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
-import { BenchFleet, composeOf, docker } from './fleet.ts';
+import { BenchFleet, buildComposeFile, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
 const RUNS = 5;
@@ -17,30 +17,30 @@ export async function benchDeploy(): Promise<readonly Row[]> {
   const fleet = new BenchFleet(1);
   const peerDir = mkdtempSync(join(tmpdir(), 'wlt-bench-peer-'));
   try {
-    const house = await fleet.open(0);
-    const bench = new OperationContext(house);
+    const deps = await fleet.open(0);
+    const ctx = new OperationContext(deps);
     const name = fleet.names[0]!;
     const ours: number[] = [];
     const peers: number[] = [];
     // Alternating versions: every run recreates both services, on both sides.
     for (let run = 0; run <= RUNS; run++) {
-      const text = composeOf(1 + (run % 2));
+      const text = buildComposeFile(1 + (run % 2));
       const commit = fleet.commit({ [`stacks/${name}/compose.yaml`]: text });
-      const began = performance.now();
-      await house.source.fetch();
-      const at = await bench.reader.read(commit);
-      const judged = (await bench.evaluate([name], at, await bench.observer.observe([name]))).filter(
-        (one): one is EvaluatedStack => one.kind === 'judged',
+      const startedAt = performance.now();
+      await deps.source.fetch();
+      const snapshot = await ctx.reader.read(commit);
+      const stacks = (await ctx.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
+        (stack): stack is EvaluatedStack => stack.kind === 'judged',
       );
-      const outcome = await deploy({ ctx: bench, stacks: judged, layers: [[name]], trigger: 'bench' });
+      const outcome = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
       if (outcome.failures.size > 0) throw [...outcome.failures.values()][0];
-      if (run > 0) ours.push(performance.now() - began);
+      if (run > 0) ours.push(performance.now() - startedAt);
       writeFileSync(join(peerDir, 'compose.yaml'), text);
-      const other = performance.now();
+      const peerStartedAt = performance.now();
       execFileSync('docker', ['compose', '-p', PEER, '-f', join(peerDir, 'compose.yaml'), 'up', '-d', '--wait'], {
         stdio: 'ignore',
       });
-      if (run > 0) peers.push(performance.now() - other);
+      if (run > 0) peers.push(performance.now() - peerStartedAt);
     }
     const rows: Row[] = [
       {
@@ -55,34 +55,34 @@ export async function benchDeploy(): Promise<readonly Row[]> {
       },
     ];
 
-    const starts: number[] = [];
-    let began = 0;
-    let heard: (() => void) | null = null;
+    const latencies: number[] = [];
+    let startedAt = 0;
+    let onConverge: (() => void) | null = null;
     const controller = new Controller({
-      deps: house,
+      deps,
       pollMs: 3_600_000,
       intervalMs: 3_600_000,
       log: () => {},
       progress: () => ({
         onStepStart: (_phase, _target, step) => {
-          if (step !== 'converge' || began === 0) return;
-          starts.push(performance.now() - began);
-          began = 0;
-          heard?.();
+          if (step !== 'converge' || startedAt === 0) return;
+          latencies.push(performance.now() - startedAt);
+          startedAt = 0;
+          onConverge?.();
         },
       }),
     });
     await controller.start();
     for (let run = 0; run < RUNS; run++) {
       const started = new Promise<void>((resolve) => {
-        heard = resolve;
+        onConverge = resolve;
       });
       fleet.commit({
-        [`stacks/${name}/compose.yaml`]: composeOf(1 + (run % 2))
+        [`stacks/${name}/compose.yaml`]: buildComposeFile(1 + (run % 2))
           .replace('services:', `# ${run}\nx-run: ${run}\nservices:`)
           .replace('init: true', `init: true\n    labels: {run: "${run}"}`),
       });
-      began = performance.now();
+      startedAt = performance.now();
       await started;
       await new Promise((resolve) => setTimeout(resolve, 6_000));
     }
@@ -90,12 +90,12 @@ export async function benchDeploy(): Promise<readonly Row[]> {
     rows.push({
       bench: 'push-to-converge',
       stacks: 1,
-      oursMs: round(median(starts)),
+      oursMs: round(median(latencies)),
       peer: '',
       peerMs: null,
       ratio: null,
       budgetMs: 300,
-      note: `commit in a local repository → the converge step starts; median of ${starts.length}`,
+      note: `commit in a local repository → the converge step starts; median of ${latencies.length}`,
     });
     return rows;
   } finally {
@@ -106,7 +106,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
       if (ids.length > 0) docker('rm', '-f', ...ids);
       docker('network', 'rm', `${PEER}_default`);
     } catch {
-      // it was never made
+      // The peer's network does not exist if the benchmark failed before its first run.
     }
     rmSync(peerDir, { recursive: true, force: true });
     await fleet.dispose();

@@ -1,11 +1,11 @@
-// A scratch fleet for benchmarks on the real engine: N stacks of two services, in a local repository, deployed by Windlass itself.
+// A temporary fleet for benchmarks: a local repository with N stacks of two services each.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type OpenDependencies, openDependencies } from '../src/wire.ts';
 
-export const composeOf = (version = 1): string => `services:
+export const buildComposeFile = (version = 1): string => `services:
   web: &base
     image: windlass-test/busybox:${version}
     command: sleep 2147483647
@@ -18,12 +18,12 @@ export class BenchFleet {
   readonly dir = mkdtempSync(join(tmpdir(), 'wlt-bench-'));
   readonly repo = join(this.dir, 'fleet');
   readonly names: readonly string[];
-  house!: OpenDependencies;
+  deps!: OpenDependencies;
 
   constructor(size: number) {
     this.names = Array.from({ length: size }, (_, index) => `wlt-bench-${String(index).padStart(4, '0')}`);
     execFileSync('git', ['init', '-q', '-b', 'main', this.repo]);
-    this.commit(Object.fromEntries(this.names.map((name) => [`stacks/${name}/compose.yaml`, composeOf()])));
+    this.commit(Object.fromEntries(this.names.map((name) => [`stacks/${name}/compose.yaml`, buildComposeFile()])));
   }
 
   commit(files: Record<string, string>): string {
@@ -43,13 +43,13 @@ export class BenchFleet {
   }
 
   async open(settleMs = 200): Promise<OpenDependencies> {
-    this.house = await openDependencies({
+    this.deps = await openDependencies({
       stateDir: join(this.dir, 'state'),
       source: { name: 'bench', url: this.repo, ref: 'main' },
       settleMs,
       settleSamples: 2,
     });
-    return this.house;
+    return this.deps;
   }
 
   projectFile(name: string): string {
@@ -57,7 +57,7 @@ export class BenchFleet {
   }
 
   async dispose(): Promise<void> {
-    await this.house?.close();
+    await this.deps?.close();
     for (const name of this.names) {
       const label = `label=com.docker.compose.project=${name}`;
       const ids = docker('ps', '-aq', '--filter', label).split('\n').filter(Boolean);

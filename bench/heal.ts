@@ -1,4 +1,4 @@
-// How soon a killed container is being healed: from the kill to the first call that repairs it.
+// Measures the time from killing a container to the first engine call that repairs it.
 import { Controller } from '../src/controller/controller.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
@@ -9,40 +9,40 @@ export async function benchHeal(): Promise<readonly Row[]> {
   const fleet = new BenchFleet(RUNS);
   try {
     const opened = await fleet.open();
-    let began = 0;
-    const starts: number[] = [];
-    let heard: (() => void) | null = null;
-    const house = {
+    let killedAt = 0;
+    const latencies: number[] = [];
+    let onStart: (() => void) | null = null;
+    const deps = {
       ...opened,
       engine: new Proxy(opened.engine, {
         get(target, key, receiver) {
           const value = Reflect.get(target, key, receiver);
           if (key !== 'start') return value;
           return (...args: Parameters<typeof target.start>) => {
-            if (began > 0) {
-              starts.push(performance.now() - began);
-              began = 0;
-              heard?.();
+            if (killedAt > 0) {
+              latencies.push(performance.now() - killedAt);
+              killedAt = 0;
+              onStart?.();
             }
             return target.start(...args);
           };
         },
       }),
     };
-    const controller = new Controller({ deps: house, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
+    const controller = new Controller({ deps, pollMs: 3_600_000, intervalMs: 3_600_000, log: () => {} });
     await controller.start();
-    const ready = (): boolean =>
+    const isReady = (): boolean =>
       fleet.names.every((name) =>
-        house.store.conditions(name).some((one) => one.type === 'Ready' && one.status === 'True'),
+        deps.store.conditions(name).some((condition) => condition.type === 'Ready' && condition.status === 'True'),
       );
-    while (!ready()) await new Promise((resolve) => setTimeout(resolve, 100));
-    // One kill a stack: a second heal of the same stack would wait on purpose.
+    while (!isReady()) await new Promise((resolve) => setTimeout(resolve, 100));
+    // Kill each stack only once: a second repair of the same stack would back off.
     for (const name of fleet.names) {
       const started = new Promise<void>((resolve) => {
-        heard = resolve;
+        onStart = resolve;
       });
       docker('kill', `${name}-web-1`);
-      began = performance.now();
+      killedAt = performance.now();
       await started;
       await new Promise((resolve) => setTimeout(resolve, 3_000));
     }
@@ -51,12 +51,12 @@ export async function benchHeal(): Promise<readonly Row[]> {
       {
         bench: 'kill-to-heal',
         stacks: RUNS,
-        oursMs: round(median(starts)),
+        oursMs: round(median(latencies)),
         peer: '',
         peerMs: null,
         ratio: null,
         budgetMs: 500,
-        note: `docker kill returned → the engine is asked to start it; median of ${starts.length}`,
+        note: `docker kill returned → the engine is asked to start it; median of ${latencies.length}`,
       },
     ];
   } finally {

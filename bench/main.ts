@@ -1,6 +1,6 @@
-// `npm run bench`: the figures of SPEC 15, ours beside the peer in one run, one row a figure.
+// `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
 //   npm run bench -- [--only NAME] [--stacks N] [--json]
-// Real engine for up to 200 stacks; above that the list call is answered by the simulated world, and the row says so.
+// Up to 200 stacks run on the real engine. Larger fleets use the simulator, which the row's note states.
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
 import { benchDeploy } from './deploy.ts';
@@ -16,11 +16,11 @@ const { values } = parseArgs({
 });
 const stacks = values.stacks === undefined ? undefined : Number(values.stacks);
 if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks <= 5_000)) {
-  process.stderr.write('bench: --stacks takes a whole number from 1 to 5000\n');
+  process.stderr.write('bench: --stacks must be an integer from 1 to 5000\n');
   process.exit(3);
 }
 
-const ALL: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = {
+const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = {
   version: async () => [await benchVersion()],
   'plan-engine': async () => {
     const { bench, oursMs, cells } = await benchPlanEngine();
@@ -49,14 +49,14 @@ const ALL: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = {
   backup: () => benchBackup(),
 };
 
-const names = values.only === undefined ? Object.keys(ALL) : [values.only];
-if (!names.every((name) => name in ALL)) {
-  process.stderr.write(`bench: --only takes one of ${Object.keys(ALL).join(', ')}\n`);
+const names = values.only === undefined ? Object.keys(BENCHMARKS) : [values.only];
+if (!names.every((name) => name in BENCHMARKS)) {
+  process.stderr.write(`bench: --only must be one of ${Object.keys(BENCHMARKS).join(', ')}\n`);
   process.exit(3);
 }
 for (const name of names) {
   process.stderr.write(`bench: ${name} …\n`);
-  for (const row of await ALL[name]!()) {
+  for (const row of await BENCHMARKS[name]!()) {
     if (values.json) process.stdout.write(`${JSON.stringify(row)}\n`);
     else if ('oursMib' in row) {
       const budget = `budget ${row.budgetMib} MiB: ${row.oursMib <= row.budgetMib ? 'met' : 'MISSED'}`;

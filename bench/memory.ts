@@ -1,4 +1,4 @@
-// What the controller takes of memory at N stacks: first with everything to resolve and to deploy, then at rest; and the same after a restart.
+// Measures the controller's peak and idle memory with N stacks, on its first start and after a restart.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { BenchFleet } from './fleet.ts';
@@ -14,27 +14,27 @@ export interface MemoryRow extends Omit<Row, 'oursMs' | 'peerMs' | 'budgetMs'> {
 export async function benchMemory(size: number): Promise<readonly MemoryRow[]> {
   const fleet = new BenchFleet(size);
   try {
-    const measure = (bench: string, what: string): MemoryRow => {
+    const measure = (bench: string, activity: string): MemoryRow => {
       const { status, stdout, stderr } = spawnSync(
         process.execPath,
         [join(import.meta.dirname, 'controller-process.ts'), fleet.repo, join(fleet.dir, 'state'), ...fleet.names],
         { encoding: 'utf8' },
       );
       if (status !== 0) throw new Error(`the controller failed: ${stderr}`);
-      const { restMib, mostMib } = JSON.parse(stdout) as { readonly restMib: number; readonly mostMib: number };
+      const { idleMib, peakMib } = JSON.parse(stdout) as { readonly idleMib: number; readonly peakMib: number };
       return {
         bench,
         stacks: size,
-        oursMib: restMib,
+        oursMib: idleMib,
         peer: '',
         ratio: null,
         budgetMib: BUDGET_MIB,
-        note: `RSS of the controller after two minutes at rest; ${what}: at most ${mostMib} MiB; simulated engine in the same process, all else real`,
+        note: `RSS of the controller after two idle minutes; peak ${peakMib} MiB ${activity}; includes the simulated engine`,
       };
     };
     return [
-      measure('memory-first', 'while all was resolved and deployed'),
-      measure('memory-restarted', 'while all was judged and, the simulated engine being empty again, deployed'),
+      measure('memory-first', 'while resolving and deploying all stacks'),
+      measure('memory-restarted', 'while redeploying all stacks to an empty engine'),
     ];
   } finally {
     await fleet.dispose();

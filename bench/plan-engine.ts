@@ -1,4 +1,4 @@
-// The plan engine alone: 1,000 targets × 10 steps that do nothing, watched by nobody. Budget: 1 s.
+// Measures the plan engine alone: 1,000 targets × 10 no-op steps with a silent observer.
 import { silentObserver } from '../src/engine/observers/silent.ts';
 import { Plan } from '../src/engine/plan.ts';
 import { NoopStep } from '../src/engine/step.ts';
@@ -7,8 +7,8 @@ export async function bench(): Promise<{ bench: string; oursMs: number; cells: n
   const build = () => {
     const plan = new Plan('bench');
     const phase = plan.addPhase('all');
-    for (let at = 0; at < 1_000; at++) phase.addTargets({ id: `target-${at}`, payload: null });
-    for (let at = 0; at < 10; at++) phase.addStep(new NoopStep(`step-${at}`));
+    for (let index = 0; index < 1_000; index++) phase.addTargets({ id: `target-${index}`, payload: null });
+    for (let index = 0; index < 10; index++) phase.addStep(new NoopStep(`step-${index}`));
     return plan.build();
   };
   const startedAt = performance.now();

@@ -1,4 +1,4 @@
-// What all benchmarks share: a scratch fleet, numbers and one JSON row a figure.
+// The result row and the statistics that all benchmarks share.
 export interface Row {
   readonly bench: string;
   readonly stacks: number;

@@ -1,4 +1,4 @@
-// `windlass --version`: what each call of the CLI costs before it does anything.
+// Measures the CLI's startup time with `windlass --version`.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { median, type Row, round } from './rig.ts';
@@ -7,15 +7,15 @@ export async function benchVersion(): Promise<Row> {
   const main = resolve(import.meta.dirname, '../src/main.ts');
   const times: number[] = [];
   for (let run = 0; run < 7; run++) {
-    const began = performance.now();
+    const startedAt = performance.now();
     execFileSync(process.execPath, [main, '--version'], { stdio: 'ignore' });
-    times.push(performance.now() - began);
+    times.push(performance.now() - startedAt);
   }
   const bare: number[] = [];
   for (let run = 0; run < 5; run++) {
-    const began = performance.now();
+    const startedAt = performance.now();
     execFileSync(process.execPath, ['-e', '0'], { stdio: 'ignore' });
-    bare.push(performance.now() - began);
+    bare.push(performance.now() - startedAt);
   }
   return {
     bench: 'version',

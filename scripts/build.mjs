@@ -5,7 +5,7 @@ import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { undoNestedGlobalInstall } from './global-git-install.mjs';
-import { ensureDependencies, isPresent, main, root, run, say } from './set-up.mjs';
+import { ensureDependencies, isPresent, log, main, root, run } from './set-up.mjs';
 
 const dist = path.join(root, 'dist');
 const entry = path.join(dist, 'main.js');
@@ -26,13 +26,13 @@ await main(async () => {
   rmSync(dist, { recursive: true, force: true });
   const code = await run('tsc', ['--project', 'tsconfig.build.json', ...(isPrepare ? ['--noCheck'] : [])]);
   if (code !== 0) {
-    say('build: the sources do not compile');
+    log('build: the sources do not compile');
     return code;
   }
   writeFileSync(entry, LAUNCHER + readFileSync(entry, 'utf8').replace(/^#!.*\n/, ''));
   chmodSync(entry, 0o755);
   if (!isPrepare) await loadCompiledModules();
-  say(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);
+  log(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);
   return 0;
 });
 

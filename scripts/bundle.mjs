@@ -1,16 +1,16 @@
-// `node scripts/bundle.mjs FOLDER`: the program in a few files, FOLDER/bundle/main.mjs, from the sources as they are. For tests that
-// start it some hundred times: most of a start from src/ is finding and reading more than a thousand modules.
+// `node scripts/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs. Tests start the CLI hundreds of
+// times, and a start from src/ spends most of its time loading more than a thousand modules.
 import { symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'vite';
 import { main, root } from './set-up.mjs';
 
-/** Beside the program, what tests start again and again in order to kill it. */
+/** The CLI, and the processes that crash tests start and kill repeatedly. */
 const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/operations/archive/replicating-process.ts'];
 
 await main(async () => {
   const folder = path.resolve(process.argv[2]);
-  // What the program looks for beside the folder that it is in; and what stays outside, for it brings files of its own.
+  // The CLI finds package.json and apps/ relative to itself. Packages that are not bundled need node_modules.
   for (const name of ['package.json', 'apps', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
   await build({

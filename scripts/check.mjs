@@ -1,4 +1,4 @@
-// Types, lint and format, published schemas: one line each with its time, the tool's words only on failure.
+// Checks types, lint, format and the published schemas. Prints one line per check, and its output only on failure.
 import { spawn } from 'node:child_process';
 import { isPresent, main, projectEnvironment, root } from './set-up.mjs';
 

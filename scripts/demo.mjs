@@ -55,7 +55,7 @@ const JOBS = (command) => `services:
     stop_grace_period: 1s
     depends_on: { migrate: { condition: service_completed_successfully } }
 `;
-const PEOPLE = ['anna', 'bert', 'cleo'];
+const PEOPLE = ['admin1', 'admin2', 'admin3'];
 const PROJECTS = ['wlt-demo-shop', 'wlt-demo-jobs'];
 
 await main(async () => {
@@ -173,7 +173,7 @@ await main(async () => {
         'gpg.format': 'ssh',
       }))
         git('config', key, value);
-      signAs('anna');
+      signAs('admin1');
       const admins = PEOPLE.flatMap((name) => ['--admin', `${name}=${path.join(folder, `${name}.pub`)}`]);
       const anchor = await inClone('trust', 'init', ...admins, '--threshold', '2');
       writeFileSync(path.join(folder, 'windlass.yaml'), `apiVersion: windlass/v1\nkind: Controller\n${anchor}\n`);
@@ -243,14 +243,14 @@ await main(async () => {
 
     if (canSign) {
       title('10. A restore is requested in git and runs once, after two approvals');
-      signAs('anna');
+      signAs('admin1');
       const about = ['--archive', archive, '--reason', 'the orders were overwritten', '--id', 'orders', '--yes'];
       await inClone('request', 'restore', 'wlt-demo-shop', ...about);
-      signAs('bert');
+      signAs('admin2');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
       await windlass(0, 'requests', 'orders');
-      signAs('cleo');
+      signAs('admin3');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
       const orders = () => {

@@ -1,4 +1,4 @@
-// Writes the published JSON Schemas from the kinds in core/spec; with --check only says which differ, and exits 1 then.
+// Generates the published JSON Schemas from core/spec. With --check it only lists outdated files, and exits 1 if any.
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getJsonSchema, getSchemaFileName, KINDS, type Kind } from '../src/core/spec/kinds/registry.ts';
@@ -14,16 +14,16 @@ const wanted = new Map(
 
 mkdirSync(folder, { recursive: true });
 const present = readdirSync(folder).filter((name) => name.endsWith('.json'));
-const textOf = (name: string) => (present.includes(name) ? readFileSync(join(folder, name), 'utf8') : null);
-const differing = [...wanted].filter(([name, text]) => textOf(name) !== text).map(([name]) => name);
+const readSchema = (name: string) => (present.includes(name) ? readFileSync(join(folder, name), 'utf8') : null);
+const outdated = [...wanted].filter(([name, text]) => readSchema(name) !== text).map(([name]) => name);
 const extra = present.filter((name) => !wanted.has(name));
 
 if (isCheck) {
-  for (const name of differing) console.error(`schemas/${name} differs from src/core/spec: run \`npm run schemas\``);
+  for (const name of outdated) console.error(`schemas/${name} differs from src/core/spec: run \`npm run schemas\``);
   for (const name of extra) console.error(`schemas/${name} belongs to no kind: run \`npm run schemas\``);
-  process.exitCode = differing.length + extra.length > 0 ? 1 : 0;
+  process.exitCode = outdated.length + extra.length > 0 ? 1 : 0;
 } else {
-  for (const name of differing) writeFileSync(join(folder, name), wanted.get(name) ?? '');
+  for (const name of outdated) writeFileSync(join(folder, name), wanted.get(name) ?? '');
   for (const name of extra) rmSync(join(folder, name));
-  console.error(`schemas: ${differing.length} written, ${wanted.size - differing.length} as they were`);
+  console.error(`schemas: ${outdated.length} written, ${wanted.size - outdated.length} unchanged`);
 }

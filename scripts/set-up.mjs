@@ -16,7 +16,7 @@ const lockFile = path.join(root, 'package-lock.json');
 /** The project's own Node: newer than the one that may be installed on the machine. */
 export const projectNode = path.join(modules, 'node', 'bin', 'node');
 
-export const say = (text) => process.stderr.write(`${text}\n`);
+export const log = (text) => process.stderr.write(`${text}\n`);
 const seconds = (sinceMs) => `${((performance.now() - sinceMs) / 1000).toFixed(1)} s`;
 
 /** Where the user stood: npm itself moves to the project's root and leaves the first folder in INIT_CWD. */
@@ -112,8 +112,8 @@ function installedByHand() {
 
 async function install() {
   const since = performance.now();
-  say('dependencies: npm ci');
-  const heartbeat = setInterval(() => say(`dependencies: still busy (${seconds(since)})`), 10_000);
+  log('dependencies: npm ci');
+  const heartbeat = setInterval(() => log(`dependencies: still busy (${seconds(since)})`), 10_000);
   const inNpm = process.env.npm_execpath?.endsWith('.js') === true;
   const [command, first] = inNpm ? [process.execPath, [process.env.npm_execpath]] : ['npm', []];
   // Our Node and its `node` package are newer than the installed one: npm's words about that are noise.
@@ -127,7 +127,7 @@ async function install() {
   } finally {
     clearInterval(heartbeat);
   }
-  say(`dependencies: installed (${seconds(since)})`);
+  log(`dependencies: installed (${seconds(since)})`);
 }
 
 /** One install at a time: two `npm ci` in one folder delete each other's files. Outlives no process. */
@@ -145,7 +145,7 @@ async function takeInstallLock() {
       rmSync(file, { force: true });
       continue;
     }
-    if (!waited) say('dependencies: another run is installing them; waiting for it');
+    if (!waited) log('dependencies: another run is installing them; waiting for it');
     await sleep(200);
   }
 }
@@ -192,7 +192,7 @@ export async function main(work) {
     process.exitCode = await work();
   } catch (error) {
     if (!(error instanceof SetUpError)) throw error;
-    say(error.message);
+    log(error.message);
     process.exitCode = error.exitCode;
   }
 }

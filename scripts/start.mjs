@@ -10,12 +10,12 @@ import {
   ensureImages,
   isAlive,
   isPresent,
+  log,
   main,
   projectNode,
   root,
   run,
   SetUpError,
-  say,
   userFolder,
 } from './set-up.mjs';
 
@@ -42,7 +42,7 @@ async function controller(args) {
 /** Runs the work over the scratch fleet; at the end the fleet and what was deployed from it go. */
 async function withSampleFleet(work) {
   if (!isPresent(sample)) {
-    throw new SetUpError(`start: the sample fleet ${sample} is missing\n  cure: npm start -- --source URL-OR-PATH`, 1);
+    throw new SetUpError(`start: the sample fleet ${sample} is missing\n  help: npm start -- --source URL-OR-PATH`, 1);
   }
   await ensureImages();
   // One folder for all runs: a run that was killed is gone on with, as its stacks may still be there.
@@ -55,10 +55,10 @@ async function withSampleFleet(work) {
     if (!existsSync(path.join(fleet, '.git', 'refs', 'heads', 'main'))) layFleet(fleet);
     mkdirSync(state, { recursive: true });
     const file = composeFiles(fleet)[0];
-    say(`start: sample fleet in ${fleet} (at the end it is removed, and so are its stacks)`);
+    log(`start: sample fleet in ${fleet} (at the end it is removed, and so are its stacks)`);
     if (file !== undefined) {
-      say(`start: to see a change, edit ${file}, then`);
-      say(`         git -C ${fleet} commit -am "Change it"`);
+      log(`start: to see a change, edit ${file}, then`);
+      log(`         git -C ${fleet} commit -am "Change it"`);
     }
     return await work(fleet, state);
   } finally {
@@ -99,7 +99,7 @@ async function removeStacks(folder) {
   });
   const projects = [...new Set(ours)];
   if (projects.length === 0) return;
-  say(`start: removing ${projects.join(', ')}`);
+  log(`start: removing ${projects.join(', ')}`);
   const down = ['down', '--volumes', '--rmi', 'local', '--remove-orphans', '--timeout', '1'];
   const quiet = { cwd: folder, stdio: ['ignore', 'ignore', 'ignore'] };
   await Promise.all(projects.map((name) => run('docker', ['compose', '--project-name', name, ...down], quiet)));

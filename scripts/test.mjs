@@ -9,11 +9,11 @@ import {
   ensureEngine,
   ensureImages,
   isPresent,
+  log,
   main,
   root,
   run,
   SetUpError,
-  say,
   scratchFolder,
 } from './set-up.mjs';
 
@@ -77,7 +77,7 @@ async function setUpEngine() {
     await ensureImages();
   } catch (error) {
     if (!(error instanceof SetUpError)) throw error;
-    say(`${error.message}: the tests that need Docker will fail`);
+    log(`${error.message}: the tests that need Docker will fail`);
   }
 }
 
@@ -86,7 +86,7 @@ async function bundle(folder) {
   const to = path.join(folder, 'program');
   mkdirSync(to);
   if ((await run('node', ['scripts/bundle.mjs', to])) === 0) process.env.WINDLASS_TEST_BUNDLE = path.join(to, 'bundle');
-  else say('the program could not be bundled: the suites start it from the sources');
+  else log('the program could not be bundled: the suites start it from the sources');
 }
 
 /** Prints the closing line; a file that could not even be loaded counts as one failure. */

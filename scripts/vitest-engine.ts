@@ -1,4 +1,4 @@
-// Fails every test file that needs an engine, with the cure, when none answers: such tests are never skipped.
+// Fails every test file that needs a Docker engine when none is reachable. Such tests are never skipped.
 import { execFileSync } from 'node:child_process';
 
 try {
@@ -8,7 +8,7 @@ try {
   });
 } catch (cause) {
   throw new Error(
-    'No Docker engine answers, and this suite needs a real one.\n  cure: run scripts/engine, then the test again',
+    'This suite needs a Docker engine, but none is reachable.\n  help: run scripts/engine, then run the test again',
     {
       cause,
     },

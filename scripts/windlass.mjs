@@ -1,4 +1,4 @@
-// The `windlass` command from the sources, in the user's folder: dependencies, then src/main.ts.
+// Runs `windlass` from the sources in the user's working directory, after installing the dependencies.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ensureDependencies, main, projectNode, root, run, userFolder } from './set-up.mjs';
@@ -7,7 +7,7 @@ const entry = path.join(root, 'src', 'main.ts');
 
 await main(async () => {
   await ensureDependencies();
-  // `npm run` finds the project's own Node first: then no second process is needed.
+  // Under `npm run` this is already the project's Node.js, so no second process is needed.
   if (Number(process.versions.node.split('.')[0]) >= 24) {
     process.chdir(userFolder());
     process.argv[1] = entry;

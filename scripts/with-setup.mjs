@@ -1,6 +1,6 @@
 // Runs a command after the set-up it needs, with the project's own tools first on PATH.
 //   node scripts/with-setup.mjs [engine] [images] [--cwd user|root] -- COMMAND ARGS
-import { ensureDependencies, ensureEngine, ensureImages, main, root, run, say, userFolder } from './set-up.mjs';
+import { ensureDependencies, ensureEngine, ensureImages, log, main, root, run, userFolder } from './set-up.mjs';
 
 const split = process.argv.indexOf('--');
 const words = process.argv.slice(2, split);
@@ -19,7 +19,7 @@ for (let at = 0; at < words.length && !wrong; at += 1) {
 
 await main(async () => {
   if (wrong) {
-    say('usage: node scripts/with-setup.mjs [engine] [images] [--cwd user|root] -- COMMAND ARGS');
+    log('usage: node scripts/with-setup.mjs [engine] [images] [--cwd user|root] -- COMMAND ARGS');
     return 2;
   }
   await ensureDependencies();
