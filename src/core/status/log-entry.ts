@@ -1,0 +1,18 @@
+// An entry of the controller's log, which is written as text or as JSON.
+
+export interface LogEntry {
+  readonly level: 'info' | 'warning' | 'error';
+  /** Absent or empty if the entry concerns no single stack. */
+  readonly stack?: string;
+  /** The event reason, if the entry reports an event. */
+  readonly reason?: string;
+  readonly message: string;
+}
+
+export type Log = (entry: LogEntry) => void;
+
+/** Formats an entry as text, such as `error shop: BackupFailed: the disk is full`. */
+export function formatLogEntry({ level, stack, reason, message }: LogEntry): string {
+  const text = [stack, reason, message].filter(Boolean).join(': ');
+  return level === 'info' ? text : `${level} ${text}`;
+}
