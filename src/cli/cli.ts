@@ -9,6 +9,7 @@ import {
   type CommandContext,
   type Flag,
   type Flags,
+  listCommandNames,
   type OpenedApp,
   type RawObjectSource,
   type RequiredResources,
@@ -108,7 +109,7 @@ function routeCommand(argv: readonly string[]): Route {
     return { kind: 'help', text: formatHelp(COMMANDS), code: wantsHelp ? EXIT.done : EXIT.usage };
   }
   if (first === 'help') return routeHelp(second, third);
-  const group = COMMANDS.filter((candidate) => candidate.path[0] === first);
+  const group = COMMANDS.filter((candidate) => listCommandNames(candidate).includes(first));
   const [firstMatch] = group;
   if (firstMatch?.path.length === 1)
     return { kind: 'run', command: firstMatch, rest: omitIndexes(argv, indexes.slice(0, 1)) };
@@ -127,7 +128,7 @@ function routeCommand(argv: readonly string[]): Route {
 }
 
 function describeUnknownCommand(name: string): string {
-  const suggestion = findClosestMatch(name, new Set(COMMANDS.map((candidate) => candidate.path[0] ?? '')));
+  const suggestion = findClosestMatch(name, new Set(COMMANDS.flatMap(listCommandNames)));
   const subcommand = suggestion === null ? COMMANDS.find((candidate) => candidate.path[1] === name) : undefined;
   const intended = suggestion ?? subcommand?.path.join(' ');
   return `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
@@ -135,7 +136,7 @@ function describeUnknownCommand(name: string): string {
 
 function routeHelp(first: string | undefined, second: string | undefined): Route {
   if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
-  const group = COMMANDS.filter((candidate) => candidate.path[0] === first);
+  const group = COMMANDS.filter((candidate) => listCommandNames(candidate).includes(first));
   const command = group.find((candidate) => candidate.path.length === 1 || candidate.path[1] === second);
   if (command) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
   if (group.length > 0) return { kind: 'help', text: formatGroupHelp(first, group), code: EXIT.done };

@@ -65,6 +65,8 @@ export interface CommandContext {
 export interface Command {
   /** The command and its subcommand, for example `['stack', 'start']`. */
   readonly path: readonly string[];
+  /** Other names of a command that has no subcommand. */
+  readonly aliases?: readonly string[];
   /** The line in the command list, at most 60 characters. */
   readonly summary: string;
   /** A paragraph shown only in the command's own help. */
@@ -82,6 +84,9 @@ export interface Command {
   /** Returns the exit code, or throws a Fault or UsageError. Import heavy modules here to keep startup fast. */
   run(context: CommandContext): Promise<number>;
 }
+
+/** Lists the first words that select a command: its name and its aliases. */
+export const listCommandNames = ({ path, aliases = [] }: Command): readonly string[] => [path[0] ?? '', ...aliases];
 
 /** An invalid command line. The message may include indented detail rows such as `  help     …`. */
 export class UsageError extends Error {

@@ -1,6 +1,7 @@
 // Generates help text from the command declarations, so that it always matches the parser.
 import type { Command, Flag } from './command.ts';
-import { formatTable } from './views/table.ts';
+import { HELP_SECTIONS, type HelpRow, isInSection } from './help-sections.ts';
+import { type Definition, formatDefinitions, measureTerms, wrapShellCommand, wrapText } from './views/wrap.ts';
 
 export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   source: {
@@ -26,42 +27,55 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   help: { type: 'boolean', short: 'h', help: 'show help' },
 };
 
-const formatFlagRow = ([name, flag]: [string, Flag]): string[] => [
-  `  ${flag.short ? `-${flag.short}, ` : '    '}--${name}${flag.value ? ` ${flag.value}` : ''}`,
+export const formatFlag = (name: string, flag: Flag): string =>
+  `${flag.short ? `-${flag.short}, ` : ''}--${name}${flag.value ? ` ${flag.value}` : ''}`;
+
+export const formatUsage = (command: Command): string => `${command.path.join(' ')} ${command.usage}`.trimEnd();
+
+const describeFlag = ([name, flag]: [string, Flag]): Definition => [
+  `${flag.short ? '' : '    '}${formatFlag(name, flag)}`,
   flag.help,
 ];
 
-const formatCommandRow = (command: Command): string[] => [
-  `  ${`${command.path.join(' ')} ${command.usage}`.trimEnd()}`,
-  command.summary,
-];
-const formatSection = (title: string, rows: readonly string[][]): string =>
-  formatTable([title, ''], rows, Number.POSITIVE_INFINITY);
-
-/** Breaks a paragraph at spaces into lines of at most 80 columns. */
-const wrapParagraph = (text: string): string => text.replace(/(.{1,80})(?: |$)/g, '$1\n').trimEnd();
+function describeRow(row: HelpRow, commands: readonly Command[]): Definition {
+  if (typeof row !== 'string') return [row.names.join(', '), row.summary];
+  const command = commands.find(({ path }) => path[0] === row);
+  if (!command) throw new Error(`the help lists the unknown command ${row}`);
+  return [[row, ...(command.aliases ?? [])].join(', '), command.summary];
+}
 
 export function formatHelp(commands: readonly Command[]): string {
+  const sections = HELP_SECTIONS.map(({ title, rows }) => ({
+    title,
+    rows: rows.map((row) => describeRow(row, commands)),
+  }));
+  const termWidth = measureTerms(sections.flatMap(({ rows }) => rows));
+  const others = [...new Set(commands.map(({ path }) => path[0] ?? ''))].filter(
+    (name) => !HELP_SECTIONS.some((section) => isInSection(section, name)),
+  );
+  const globalFlags = Object.keys(GLOBAL_FLAGS).map((name) => `--${name}`);
   return [
     'windlass: keeps Docker Compose stacks in sync with a git repository',
+    'usage: windlass COMMAND [ARGUMENTS] [FLAGS]',
     '',
-    'usage:   windlass COMMAND [ARGUMENTS] [FLAGS]',
-    'example: windlass plan --source https://git.example.org/fleet.git',
+    ...sections.flatMap(({ title, rows }) => [formatDefinitions(title, rows, termWidth), '']),
+    wrapText(others.sort().join(', '), 'More commands: '),
+    wrapText(globalFlags.join(', '), 'Global flags:  '),
+    'Exit codes:    0 done, 1 failed, 2 changes present, 3 usage or invalid spec,',
+    '               4 declined, 5 refused by trust, 6 locked',
     '',
-    formatSection('commands', commands.map(formatCommandRow)),
-    '',
-    formatSection('global flags', Object.entries(GLOBAL_FLAGS).map(formatFlagRow)),
-    '',
-    'Run `windlass COMMAND --help` for details, or `windlass explain CODE` to explain an error.',
-    'exit codes: 0 done, 1 failed, 2 changes present, 3 usage or invalid spec, 4 declined, 5 refused by trust, 6 locked',
+    'Run `windlass COMMAND --help` for its subcommands, flags and an example.',
   ].join('\n');
 }
 
 export function formatGroupHelp(name: string, group: readonly Command[]): string {
   return [
-    formatSection(`windlass ${name}`, group.map(formatCommandRow)),
+    formatDefinitions(
+      `windlass ${name}`,
+      group.map((command) => [formatUsage(command), command.summary]),
+    ),
     '',
-    `example: ${group[0]?.example ?? ''}`,
+    wrapShellCommand(group[0]?.example ?? '', 'example: '),
     `Run \`windlass ${name} ${group[0]?.path[1] ?? ''} --help\` for details.`,
   ].join('\n');
 }
@@ -77,11 +91,12 @@ export function formatCommandHelp(command: Command): string {
   return [
     command.summary,
     '',
-    ...(command.details ? [wrapParagraph(command.details), ''] : []),
-    `usage:   windlass ${command.path.join(' ')} ${command.usage}`.trimEnd(),
-    `example: ${command.example}`,
+    ...(command.details ? [wrapText(command.details), ''] : []),
+    wrapText(`windlass ${formatUsage(command)}`, 'usage:   '),
+    ...(command.aliases ?? []).map((alias) => `alias:   windlass ${alias}`),
+    wrapShellCommand(command.example, 'example: '),
     '',
-    ...(commandFlags.length > 0 ? [formatSection('flags', commandFlags.map(formatFlagRow)), ''] : []),
-    formatSection('global flags', globalFlags.map(formatFlagRow)),
+    ...(commandFlags.length > 0 ? [formatDefinitions('flags', commandFlags.map(describeFlag)), ''] : []),
+    formatDefinitions('global flags', globalFlags.map(describeFlag)),
   ].join('\n');
 }

@@ -1,6 +1,7 @@
 // Terminal input and output: results go to stdout and messages to stderr, both with secrets redacted.
 import { createInterface } from 'node:readline/promises';
 import { styleText } from 'node:util';
+import type { Log, LogEntry } from '../core/status/log-entry.ts';
 import { type HiddenInput, readHidden } from './hidden-input.ts';
 
 export type Style = 'bold' | 'red' | 'green' | 'yellow' | 'dim' | 'cyan';
@@ -40,6 +41,7 @@ export class Io implements Painter {
   readonly #redact: (text: string) => string;
   readonly #colour: { readonly out: boolean; readonly err: boolean };
   readonly #closedStreams = new Set<NodeJS.WriteStream>();
+  #structuredLog: Log | null = null;
 
   constructor(streams: Streams, { redact = (text) => text, env = process.env }: IoOptions = {}) {
     this.#out = streams.out;
@@ -48,7 +50,7 @@ export class Io implements Painter {
     this.#redact = redact;
     const allowsColour = !env['NO_COLOR'] && env['TERM'] !== 'dumb';
     this.#colour = { out: allowsColour && Boolean(streams.out.isTTY), err: allowsColour && Boolean(streams.err.isTTY) };
-    this.stderrPainter = { paint: (style, text) => colour(this.#colour.err, style, text) };
+    this.stderrPainter = { paint: (style, text) => colour(this.#colour.err && !this.#structuredLog, style, text) };
     const closed = new AbortController();
     this.closed = closed.signal;
     for (const stream of [streams.out, streams.err])
@@ -99,8 +101,18 @@ export class Io implements Painter {
     this.print(JSON.stringify(this.#redactDeep(value)));
   }
 
-  log(text: string): void {
-    this.#write(this.#err, text);
+  /** Writes a message to stderr. Only a structured log shows `fields`. */
+  log(text: string, fields: Omit<LogEntry, 'message'> = { level: 'info' }): void {
+    if (this.#structuredLog) this.#structuredLog(this.#redactDeep({ ...fields, message: text }) as LogEntry);
+    else this.#write(this.#err, text);
+  }
+
+  /** Sends all later messages to the log that `create` returns. Its entries are redacted before it serialises them. */
+  useStructuredLog(create: (write: (line: string) => void) => Log): void {
+    this.#structuredLog = create((line) => {
+      // Redacting the serialised line again would corrupt it if a secret matched a key or the timestamp.
+      if (!this.#closedStreams.has(this.#err)) this.#err.write(stripControlCharacters(line));
+    });
   }
 
   /** Prints without redaction. Use it only for `--reveal` and for encrypted output. */

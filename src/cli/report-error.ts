@@ -12,7 +12,7 @@ import { formatFault } from './views/fault.ts';
 export function reportError(io: Io, error: unknown): number {
   const { stderrPainter } = io;
   if (error instanceof UsageError) {
-    io.log(`${stderrPainter.paint('red', 'error[USAGE]')}: ${error.message}`);
+    io.log(`${stderrPainter.paint('red', 'error[USAGE]')}: ${error.message}`, { level: 'error', code: 'USAGE' });
     return EXIT.usage;
   }
   if (error instanceof DeclinedError) {
@@ -22,17 +22,17 @@ export function reportError(io: Io, error: unknown): number {
   if (error instanceof CancelledError)
     return reportError(io, new Fault('CANCELLED', 'the command was cancelled before it finished'));
   if (error instanceof Fault) {
-    io.log(formatFault(stderrPainter, error));
+    io.log(formatFault(stderrPainter, error), { level: 'error', code: error.code });
     return toExitCode(error);
   }
   if (error instanceof Error && 'diagnostics' in error) {
     for (const diagnostic of error.diagnostics as readonly Diagnostic[])
-      io.log(formatDiagnostic(stderrPainter, diagnostic));
+      io.log(formatDiagnostic(stderrPainter, diagnostic), { level: diagnostic.severity, code: diagnostic.code });
     return EXIT.usage;
   }
   io.log(
-    `${stderrPainter.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+    `${stderrPainter.paint('red', 'error[BUG]')}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n  help     this is a bug in Windlass; please report it with the lines above`,
+    { level: 'error', code: 'BUG' },
   );
-  io.log('  help     this is a bug in Windlass; please report it with the lines above');
   return EXIT.failed;
 }

@@ -29,6 +29,7 @@ describe('help', () => {
       );
       expect(out).toContain(`usage:   windlass ${name}`);
       expect(out).toContain(`example: windlass ${name}`);
+      expect(out.replaceAll(/\\\n +/g, '')).toContain(`example: ${command.example}\n`);
       for (const name of Object.keys(command.flags ?? {})) expect(out).toContain(`--${name}`);
     },
   );
@@ -51,7 +52,15 @@ describe('help', () => {
     const { code, out, err } = await windlass(null, []);
     expect(code).toBe(3);
     expect(out).toBe('');
-    for (const command of COMMANDS) expect(err).toContain(`  ${command.path.join(' ')}`);
+    for (const command of COMMANDS) expect(err).toMatch(new RegExp(`(  |[,:] )${command.path[0]}(,|  |\n)`));
+  });
+
+  it('fits on one screen, and every page fits in 80 columns', async () => {
+    expect((await windlass(null, ['--help'])).out.trimEnd().split('\n').length).toBeLessThanOrEqual(45);
+    for (const path of [[], ...COMMANDS.flatMap(({ path }) => [path, path.slice(0, 1)])]) {
+      const { out } = await windlass(null, [...path, '--help']);
+      expect(out.split('\n').filter((line) => line.length > 80)).toEqual([]);
+    }
   });
 
   it.each([['--help'], ['-h'], ['help']])('with %s goes to stdout', async (word) => {
@@ -154,6 +163,7 @@ describe('completion', () => {
       ]);
       return stdout.split('\n').filter(Boolean);
     };
+    expect(await complete('stat')).toEqual(['status']);
     expect(await complete('pl')).toEqual(['plan']);
     expect(await complete('stack', 'st')).toEqual(['start', 'stop']);
     expect(await complete('apply', '--y')).toEqual(['--yes']);

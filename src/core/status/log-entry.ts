@@ -6,6 +6,8 @@ export interface LogEntry {
   readonly stack?: string;
   /** The event reason, if the entry reports an event. */
   readonly reason?: string;
+  /** The error code, if the entry reports why the controller exits. */
+  readonly code?: string;
   readonly message: string;
 }
 

@@ -10,9 +10,19 @@ export interface LineOptions {
   readonly clock?: Clock;
   /** How often to list the running cells. The default is 10 s. */
   readonly heartbeatMs?: number;
+  /** Omits the steps that neither executed nor failed. */
+  readonly hideIdleSteps?: boolean;
+  /** Marks failed steps without printing their errors, for a caller that reports errors itself. */
+  readonly hideErrors?: boolean;
 }
 
-export function lineObserver({ write, clock = systemClock, heartbeatMs = 10_000 }: LineOptions): Observer {
+export function lineObserver({
+  write,
+  clock = systemClock,
+  heartbeatMs = 10_000,
+  hideIdleSteps = false,
+  hideErrors = false,
+}: LineOptions): Observer {
   const runningBySlot = new Map<number, { readonly label: string; readonly since: number }>();
   let heartbeat: Timer | undefined;
   let phase = '';
@@ -37,15 +47,17 @@ export function lineObserver({ write, clock = systemClock, heartbeatMs = 10_000 
     onNote(name, targetId, step, _slot, line) {
       print(`[${name}] ${targetId} ${step}: ${line}`);
     },
-    onStepEnd(name, targetId, step, slot, outcome, { error, note, elapsedMs }) {
+    onStepEnd(name, targetId, step, slot, outcome, { error, executed, note, elapsedMs }) {
       runningBySlot.delete(slot);
+      if (hideIdleSteps && !executed && outcome !== 'failed') return;
       const status = outcome === 'skipped' ? 'not applicable' : outcome;
-      const detail = error?.message ?? note;
+      const detail = error && hideErrors ? undefined : (error?.message ?? note);
       print(`[${name}] ${targetId} ${step}: ${status} (${duration(elapsedMs)})${detail ? `: ${detail}` : ''}`);
     },
     onRunEnd(error) {
       heartbeat?.cancel();
       runningBySlot.clear();
+      if (error && hideErrors) return;
       // A cancellation is not a failure, and its message already starts with "cancelled".
       const message = error instanceof CancelledError ? error.message : `failed: ${error?.message}`;
       print(error ? message : 'done');

@@ -8,6 +8,8 @@ export interface LiveOptions {
   readonly clock?: Clock;
   /** How often the rows are redrawn; default 100 ms. */
   readonly redrawMs?: number;
+  /** Marks failed steps without printing their errors, for a caller that reports errors itself. */
+  readonly hideErrors?: boolean;
 }
 
 interface Row {
@@ -18,7 +20,12 @@ interface Row {
   changed: boolean;
 }
 
-export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: LiveOptions): Observer & {
+export function liveObserver({
+  stream,
+  clock = systemClock,
+  redrawMs = 100,
+  hideErrors = false,
+}: LiveOptions): Observer & {
   /**
    * Shows the cursor again. This also happens when the run ends or the process exits. It is safe to call at any time.
    */
@@ -97,7 +104,8 @@ export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: Li
     onStepEnd(_phase, targetId, step, slot, outcome, { executed, error }) {
       const row = rows.get(slot);
       if (row && executed) row.changed = true;
-      if (outcome === 'failed') addPermanentLine('✗', `${targetId}  ${step}: ${error?.message}`);
+      if (outcome === 'failed')
+        addPermanentLine('✗', `${targetId}  ${step}: ${hideErrors ? 'failed' : error?.message}`);
     },
     onTargetEnd(_phase, targetId, slot, error) {
       const row = rows.get(slot);
@@ -108,7 +116,7 @@ export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: Li
     onPhaseEnd(_index, _total, name, error) {
       addPermanentLine(
         error ? '✗' : '✓',
-        `${name}  ${finishedTargets}/${phase?.targets ?? finishedTargets}${error ? `: ${error.message}` : ''}`,
+        `${name}  ${finishedTargets}/${phase?.targets ?? finishedTargets}${error && !hideErrors ? `: ${error.message}` : ''}`,
       );
       phase = undefined;
       draw();
@@ -117,7 +125,7 @@ export function liveObserver({ stream, clock = systemClock, redrawMs = 100 }: Li
       redrawTimer?.cancel();
       phase = undefined;
       rows.clear();
-      if (error) addPermanentLine('✗', error.message);
+      if (error && !hideErrors) addPermanentLine('✗', error.message);
       draw();
       restore();
     },

@@ -4,7 +4,7 @@ import type { Fault } from '../../../core/fault.ts';
 import type { SavedPlan } from '../../../surface.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
-import { createProgressObserver } from '../../progress.ts';
+import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { plural } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPlan, formatPostponedHandover, formatRemoved, hasChanges } from '../../views/plan.ts';
@@ -29,6 +29,7 @@ export const command: Command = {
       help: 'deploy new stacks without waiting for their approved restore',
     },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
+    verbose: VERBOSE_FLAG,
   },
   async run({ io, json, flags, args, openApp, stop, forceStop }) {
     const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
@@ -59,7 +60,7 @@ export const command: Command = {
       return getApplyExitCode(view);
     }
 
-    const progress = await createProgressObserver(io, ndjson ? 'ndjson' : 'text');
+    const progress = await createProgressObserver(io, flags);
     const prune = !flags['no-prune'];
     const log = (line: string): void => io.log(oneLine(line));
     const result = await app.apply(view, {

@@ -4,7 +4,7 @@ import type { App } from '../../../surface.ts';
 import { type Command, type CommandContext, durationFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';
-import { createProgressObserver } from '../../progress.ts';
+import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPlan } from '../../views/plan.ts';
 import { oneLine } from '../../views/table.ts';
@@ -22,6 +22,7 @@ export const command: Command = {
     all: { type: 'boolean', help: 'reconcile every stack' },
     wait: { type: 'boolean', help: 'wait until the stacks are Ready at the latest commit' },
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
+    verbose: VERBOSE_FLAG,
   },
   async run(context) {
     const { io, json, flags, args, openApp } = context;
@@ -81,7 +82,7 @@ async function reportReadyRequests(io: Io, app: App): Promise<void> {
 }
 
 async function reconcileLocally(
-  { io, json, stop, forceStop }: CommandContext,
+  { io, json, flags, stop, forceStop }: CommandContext,
   app: App,
   stack: string,
 ): Promise<number> {
@@ -91,7 +92,7 @@ async function reconcileLocally(
   const plan = { ...view, gone: { ...view.prunePlan, removable: [], guard: null } };
   io.log(formatPlan(io.stderrPainter, plan));
   if (!view.rejection) app.updateBlockedStatuses(plan);
-  const progress = await createProgressObserver(io, 'text');
+  const progress = await createProgressObserver(io, flags);
   const log = (line: string): void => io.log(oneLine(line));
   const result = await app.apply(plan, { signal: forceStop, stop, progress, trigger: 'cli', prune: false, note: log });
   for (const [name, fault] of result.failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));

@@ -2,7 +2,7 @@
 import { formatStackDiff } from '../../../core/plan/format.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
-import { createProgressObserver } from '../../progress.ts';
+import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPhases, paintDiff } from '../../views/plan.ts';
 import { oneLine } from '../../views/table.ts';
@@ -19,6 +19,7 @@ export const command: Command = {
   flags: {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
+    verbose: VERBOSE_FLAG,
   },
   async run({ io, json, flags, args, openApp, stop, forceStop }) {
     const stack = args[0] ?? '';
@@ -59,7 +60,7 @@ export const command: Command = {
       return EXIT.done;
     }
     const view = await app.plan([stack]);
-    const progress = await createProgressObserver(io, 'text');
+    const progress = await createProgressObserver(io, flags);
     const { outcome, failures } = await app.apply(view, {
       signal: forceStop,
       stop,

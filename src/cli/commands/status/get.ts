@@ -4,6 +4,7 @@ import { formatStatus, formatStatuses } from '../../views/status.ts';
 
 export const command: Command = {
   path: ['get'],
+  aliases: ['status'],
   summary: 'show stack status',
   usage: '[STACK]',
   example: 'windlass get shop',

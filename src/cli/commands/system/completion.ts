@@ -11,7 +11,8 @@ export const command: Command = {
   example: 'windlass completion bash > /etc/bash_completion.d/windlass',
   arity: [1, 1],
   outputs: [],
-  async run({ io, args, commands }) {
+  async run({ io, args, commands: declared }) {
+    const commands = declared.flatMap(expandAliases);
     if (args[0] === 'bash') io.print(generateBash(commands));
     else if (args[0] === 'zsh') io.print(`autoload -U +X bashcompinit && bashcompinit\n${generateBash(commands)}`);
     else if (args[0] === 'fish') io.print(generateFish(commands));
@@ -19,6 +20,11 @@ export const command: Command = {
     return 0;
   },
 };
+
+const expandAliases = (command: Command): Command[] => [
+  command,
+  ...(command.aliases ?? []).map((alias) => ({ ...command, path: [alias] })),
+];
 
 const listFlagNames = (command: Command): string[] =>
   Object.keys({ ...command.flags, ...GLOBAL_FLAGS })

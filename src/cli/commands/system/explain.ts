@@ -6,7 +6,7 @@ import { FAULT_REASONS } from '../../../core/status/fault-reason.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../explanations.ts';
 
-const RETRY_DESCRIPTIONS = {
+export const RETRY_DESCRIPTIONS = {
   retry: 'retried automatically, with backoff',
   wait: 'resumes automatically when its dependency is ready',
   person: 'requires action by the operator',

@@ -1,0 +1,49 @@
+// Groups the commands by task, for the top-level help and the command reference.
+
+/** A top-level command name, or several related ones that share a line. */
+export type HelpRow = string | { readonly names: readonly string[]; readonly summary: string };
+
+export interface HelpSection {
+  readonly title: string;
+  readonly rows: readonly HelpRow[];
+}
+
+/** The help lists all other commands by name only, so that it fits on one screen. */
+export const HELP_SECTIONS: readonly HelpSection[] = [
+  { title: 'Set up', rows: ['init', 'validate', 'doctor'] },
+  { title: 'Deploy', rows: ['plan', 'diff', 'apply', 'run', 'reconcile', 'rollback', 'prune'] },
+  {
+    title: 'Inspect',
+    rows: [
+      'get',
+      'wait',
+      { names: ['history', 'events'], summary: 'list past runs, or stack events' },
+      'logs',
+      'explain',
+    ],
+  },
+  {
+    title: 'Manage stacks and data',
+    rows: [
+      { names: ['suspend', 'resume'], summary: 'pause or resume deploys and drift repair' },
+      { names: ['stack'], summary: 'start, stop, restart, scale or test a stack' },
+      { names: ['hooks'], summary: 'show and run hooks, and read their logs' },
+      { names: ['backup', 'backups'], summary: 'back up stacks; list, verify, copy and prune archives' },
+      { names: ['vault'], summary: 'store, read, export and import secrets' },
+    ],
+  },
+  {
+    title: 'Requests and trust',
+    rows: [
+      { names: ['request'], summary: 'request a restore, recovery, clone, move or purge' },
+      'requests',
+      { names: ['approve', 'reject'], summary: 'sign your decision on a request' },
+      { names: ['trust'], summary: 'manage the trust policy and verify signatures' },
+    ],
+  },
+];
+
+export const listRowNames = (row: HelpRow): readonly string[] => (typeof row === 'string' ? [row] : row.names);
+
+export const isInSection = (section: HelpSection, name: string): boolean =>
+  section.rows.some((row) => listRowNames(row).includes(name));
