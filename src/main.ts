@@ -112,7 +112,7 @@ async function open(
   }
   const [{ openDependencies }, { App }, { SOURCE_KEY }] = await Promise.all([
     import('./wire.ts'),
-    import('./surface.ts'),
+    import('./app/app.ts'),
     import('./operations/source/accept-revision.ts'),
   ]);
   // Use a temporary state directory unless --state is given, so that a local controller's state never sees another

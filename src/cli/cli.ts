@@ -1,9 +1,9 @@
 // Runs one command line: finds the command, parses its flags and returns the exit code.
 
 import { parseArgs } from 'node:util';
+import type { Clone } from '../app/clone/clone-service.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
-import type { Clone } from '../surface/clone-service.ts';
 import {
   type Command,
   type CommandContext,

@@ -1,9 +1,10 @@
 // The declaration of a command, from which its parsing, help and completion are derived.
+
+import type { App } from '../app/app.ts';
+import type { Clone } from '../app/clone/clone-service.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ReadOutcome } from '../core/trust/signature/verify-revs.ts';
-import type { Clone } from '../surface/clone-service.ts';
-import type { App } from '../surface.ts';
 import type { Io } from './io.ts';
 
 export interface Flag {

@@ -1,6 +1,7 @@
 // The process exit codes, and the mapping from faults and plan errors to them.
+
+import type { PlanView } from '../app/deployments/plan.ts';
 import type { Fault } from '../core/fault.ts';
-import type { PlanView } from '../surface.ts';
 
 export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, refused: 5, locked: 6 } as const;
 

@@ -1,19 +1,20 @@
 // Shared by the commands that sign in the user's clone: opens the clone and checks the signing key and flags.
+
+import type { CloneAuthority } from '../app/clone/authority.ts';
+import type { CloneService, Signer } from '../app/clone/clone-service.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import { formatInstant, parseInstant } from '../core/spec/kinds/request.ts';
-import type { CloneAuthority } from '../surface/clone-authority.ts';
-import type { CloneService, Signer } from '../surface/clone-service.ts';
 import { type CommandContext, type Flags, textFlag, UsageError } from './command.ts';
 
 export async function openCloneService({ clone }: Pick<CommandContext, 'clone'>): Promise<CloneService> {
   if (!clone) throw new Error('this command needs a way to open a clone');
-  const { CloneService } = await import('../surface/clone-service.ts');
+  const { CloneService } = await import('../app/clone/clone-service.ts');
   return new CloneService(await clone());
 }
 
 /** Returns null if the current directory is not in a git clone. */
 export async function tryOpenCloneService(context: Pick<CommandContext, 'clone'>): Promise<CloneService | null> {
-  const { nullIfAbsent } = await import('../surface/clone-authority.ts');
+  const { nullIfAbsent } = await import('../app/clone/authority.ts');
   return openCloneService(context).catch(nullIfAbsent);
 }
 

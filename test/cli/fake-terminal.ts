@@ -1,8 +1,8 @@
 // Runs the CLI in the test process, with in-memory streams and simulated dependencies.
 import { PassThrough } from 'node:stream';
+import { App } from '../../src/app/app.ts';
 import { type CliOptions, runCli } from '../../src/cli/cli.ts';
 import { Io } from '../../src/cli/io.ts';
-import { App } from '../../src/surface.ts';
 import type { SimEnvironment } from '../sim/sim-environment.ts';
 
 export interface CliResult {

@@ -1,5 +1,6 @@
 // Scheduled backups under the controller, with a simulated clock and real archive files.
 import { afterEach, describe, expect, it } from 'vitest';
+import { App } from '../../src/app/app.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -7,7 +8,6 @@ import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { leaseName } from '../../src/operations/leases.ts';
-import { App } from '../../src/surface.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 

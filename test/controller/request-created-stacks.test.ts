@@ -1,6 +1,7 @@
 // Tests how the controller manages stacks that a request created and git does not declare.
 import { afterEach, describe, expect, it } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { App } from '../../src/app/app.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
 import { getSyntheticCommit } from '../../src/operations/archive/synthetic-commit.ts';
@@ -17,7 +18,6 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
 import type { Store } from '../../src/ports/store.ts';
-import { App } from '../../src/surface.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
 
 const COMPOSE =

@@ -1,12 +1,12 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 
+import type { CloneAuthority } from '../../app/clone/authority.ts';
+import type { StatementResult } from '../../app/clone/clone-service.ts';
 import { escapeInvisible } from '../../core/escape-text.ts';
 import { formatInstant, type Request } from '../../core/spec/kinds/request.ts';
 import { describePolicyRule } from '../../core/trust/policy/describe-policy.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { RequestRules } from '../../core/trust/request/request-rules.ts';
-import type { CloneAuthority } from '../../surface/clone-authority.ts';
-import type { StatementResult } from '../../surface/clone-service.ts';
 import type { Painter } from '../io.ts';
 import { LABEL_WIDTH } from './fault.ts';
 

@@ -1,5 +1,5 @@
 // Converts a plan to the JSON that `plan`, `apply` and `check` print.
-import type { PlanView } from '../../surface.ts';
+import type { PlanView } from '../../app/deployments/plan.ts';
 import { countChanges } from './plan.ts';
 
 /** Maps each stack that an apply skipped to the error that caused it. */

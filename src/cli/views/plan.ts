@@ -1,10 +1,12 @@
 // Formats a plan as text: the changes to each stack, a count of unchanged stacks, a summary and the digest.
+
+import type { Handover } from '../../app/app.ts';
+import type { PlanView } from '../../app/deployments/plan.ts';
 import type { Change } from '../../core/diff/change.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import type { Handover, PlanView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic, plural, sortDiagnosticsByPosition } from './diagnostic.ts';
 import { formatFault } from './fault.ts';

@@ -1,8 +1,10 @@
 // Formats a request's state, its signatures, and how to fix the signatures that do not count.
+
+import { formatDiscard, formatDiscarded } from '../../app/app.ts';
+import type { RequestView } from '../../app/requests/list.ts';
 import { REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
 import { getTrustHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
-import { formatDiscard, formatDiscarded, type RequestView } from '../../surface.ts';
 import type { Painter } from '../io.ts';
 import { formatTable, oneLine } from './table.ts';
 

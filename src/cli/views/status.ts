@@ -1,10 +1,10 @@
 // Formats stack status: a table of all stacks, or the details of one.
 
+import type { StackStatus } from '../../app/stacks/status.ts';
 import { formatSize } from '../../core/size.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
-import type { StackStatus } from '../../surface.ts';
 import type { Painter } from '../io.ts';
 import { formatHold } from './plan.ts';
 import { formatTable, oneLine } from './table.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { run } from '../../../src/adapters/process/run.ts';
-import { CloneService } from '../../../src/surface/clone-service.ts';
+import { CloneService } from '../../../src/app/clone/clone-service.ts';
 import { PROGRAM } from '../../program.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 

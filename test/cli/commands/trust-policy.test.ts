@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { run } from '../../../src/adapters/process/run.ts';
+import { CloneService } from '../../../src/app/clone/clone-service.ts';
 import { hashFileBytes, readPolicy } from '../../../src/core/trust/policy/policy-file.ts';
-import { CloneService } from '../../../src/surface/clone-service.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 
 const SECOND = 'trust/policy/v0002.yaml';

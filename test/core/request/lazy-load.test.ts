@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 const MODULES = [
   '../../../src/adapters/sqlite/ledger.ts',
-  '../../../src/surface.ts',
+  '../../../src/app/app.ts',
   '../../../src/operations/requests/pending-restores.ts',
   '../../../src/core/request/transitions.ts',
 ];

@@ -14,10 +14,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { App } from '../../../src/app/app.ts';
 import type { Side } from '../../../src/core/state/file-record.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
-import { App } from '../../../src/surface.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const MOUNTS = ['./acme.json:/acme.json', './data:/data', './conf:/conf:ro'];

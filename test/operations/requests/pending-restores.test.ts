@@ -3,6 +3,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
+import { App } from '../../../src/app/app.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -17,7 +18,6 @@ import { listUnfinishedRestores } from '../../../src/operations/restore/restore-
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { Ledger } from '../../../src/ports/ledger.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
-import { App } from '../../../src/surface.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));

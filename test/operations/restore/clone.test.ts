@@ -1,5 +1,6 @@
 // Tests clones and moves on the simulator, including failures and crashes.
 import { afterEach, describe, expect, it } from 'vitest';
+import { App } from '../../../src/app/app.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Move } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
@@ -28,7 +29,6 @@ import { planRestore } from '../../../src/operations/restore/plan/plan-restore.t
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
-import { App } from '../../../src/surface.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -17,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openSource } from '../../../src/adapters/git/git-source.ts';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
+import { App } from '../../../src/app/app.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatInstant } from '../../../src/core/spec/kinds/request.ts';
@@ -30,7 +31,6 @@ import { checkTrustDocuments } from '../../../src/operations/trust/check-documen
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
 import { identifyCommitSigner, verifyDeploy } from '../../../src/operations/trust/verify-deploy.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
-import { App } from '../../../src/surface.ts';
 import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

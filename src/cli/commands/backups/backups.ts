@@ -1,8 +1,8 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
+import type { ListedArchive } from '../../../app/app.ts';
 import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
-import type { ListedArchive } from '../../../surface.ts';
 import { type Command, type Flag, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { plural } from '../../views/diagnostic.ts';

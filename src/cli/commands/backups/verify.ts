@@ -1,7 +1,8 @@
 // `windlass backups verify`: checks the signatures and digests of archives.
+
+import type { App } from '../../../app/app.ts';
 import { asFault, type Fault } from '../../../core/fault.ts';
 import { formatSize } from '../../../core/size.ts';
-import type { App } from '../../../surface.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { plural } from '../../views/diagnostic.ts';

@@ -1,7 +1,7 @@
 // `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
 import { readFile, stat } from 'node:fs/promises';
+import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import type { Fault } from '../../../core/fault.ts';
-import type { SavedPlan } from '../../../surface.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';

@@ -1,6 +1,7 @@
 // `windlass reconcile`: triggers the running controller, or reconciles once in this process if there is none.
+
+import type { App } from '../../../app/app.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { App } from '../../../surface.ts';
 import { type Command, type CommandContext, durationFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';

@@ -1,8 +1,9 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
+
+import type { CloneRequestEvaluation, CloneService } from '../../../app/clone/clone-service.ts';
+import type { TrustChanges } from '../../../app/clone/trust-changes.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
 import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
-import type { CloneRequestEvaluation, CloneService } from '../../../surface/clone-service.ts';
-import type { TrustChanges } from '../../../surface/clone-trust-changes.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';

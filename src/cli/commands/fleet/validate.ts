@@ -1,6 +1,7 @@
 // `windlass validate`: reports every validation error in the latest commit, without touching a controller's state.
+
+import type { App } from '../../../app/app.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { App } from '../../../surface.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';

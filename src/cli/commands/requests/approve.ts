@@ -1,12 +1,13 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
+
+import type { CloneAuthority } from '../../../app/clone/authority.ts';
+import type { CloneRequestEvaluation, CloneService, Signer } from '../../../app/clone/clone-service.ts';
 import { formatInstant } from '../../../core/spec/kinds/request.ts';
 import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
 import { decodeUtf8, hashFileBytes } from '../../../core/trust/policy/policy-file.ts';
 import type { RequestEvaluation } from '../../../core/trust/request/request-evaluation.ts';
 import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
 import { findRequestRules, type RequestRules } from '../../../core/trust/request/request-rules.ts';
-import type { CloneAuthority } from '../../../surface/clone-authority.ts';
-import type { CloneRequestEvaluation, CloneService, Signer } from '../../../surface/clone-service.ts';
 import { type Command, type CommandContext, UsageError } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -141,7 +142,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
 
   const nowMs = service.nowMs();
   const expiresMs = instantFlag(flags, 'expires', nowMs) ?? chooseExpiry(request.expires, nowMs, rules.maxLifetimeMs);
-  const { CloneService: Service } = await import('../../../surface/clone-service.ts');
+  const { CloneService: Service } = await import('../../../app/clone/clone-service.ts');
   const name = asTag ? `windlass/${action}/${id}/${Service.generateSuffix()}` : null;
   const { oid } = await service.signStatement(authority, {
     type: action,

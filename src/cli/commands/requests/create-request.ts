@@ -1,5 +1,8 @@
 // Creates a request: builds its file, shows what would be lost and who must approve, and makes a signed commit.
 
+import type { CloneAuthority } from '../../../app/clone/authority.ts';
+import type { CloneService, Signer } from '../../../app/clone/clone-service.ts';
+import type { DeclaredVolumes } from '../../../app/clone/declared-volumes.ts';
 import { formatInstant, getRequestOperation, type Purge } from '../../../core/spec/kinds/request.ts';
 import { stringifyDocument } from '../../../core/spec/yaml.ts';
 import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
@@ -12,9 +15,6 @@ import {
   requestPath,
 } from '../../../core/trust/request/request-file.ts';
 import { findRequestRules, type RequestRules } from '../../../core/trust/request/request-rules.ts';
-import type { CloneAuthority } from '../../../surface/clone-authority.ts';
-import type { CloneService, Signer } from '../../../surface/clone-service.ts';
-import type { DeclaredVolumes } from '../../../surface/clone-volumes.ts';
 import { type CommandContext, type Flags, textFlag, UsageError } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -215,7 +215,7 @@ async function buildRequestFile(
 }
 
 async function generateRequestId(document: Readonly<Record<string, unknown>>, nowMs: number): Promise<string> {
-  const { CloneService: Service } = await import('../../../surface/clone-service.ts');
+  const { CloneService: Service } = await import('../../../app/clone/clone-service.ts');
   const stack = typeof document['stack'] === 'string' ? document['stack'] : 'group';
   const kind = String(document['kind']).toLowerCase();
   const suffix = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${Service.generateSuffix()}`;

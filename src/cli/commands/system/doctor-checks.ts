@@ -1,10 +1,10 @@
 // The individual checks of `windlass doctor`.
 import { access, constants, statfs } from 'node:fs/promises';
+import type { App, ListedArchive } from '../../../app/app.ts';
 import { toSafeLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
-import type { App, ListedArchive } from '../../../surface.ts';
 import { describeDeniedTip } from '../../views/denied-tip.ts';
 import { plural } from '../../views/diagnostic.ts';
 

@@ -1,6 +1,7 @@
 // `windlass doctor`: checks the installation and prints one line per check, with help for each failure.
+
+import type { App } from '../../../app/app.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
-import type { App } from '../../../surface.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { CheckFailure, doctorChecks, listStores } from './doctor-checks.ts';

@@ -72,7 +72,7 @@ export const init: Command = {
     if (uncommitted.length > 0)
       throw new UsageError(`${uncommitted.join(', ')} differs from HEAD\n  help     commit or remove it first`);
 
-    const fleet = (await import('../../../surface/clone-service.ts')).CloneService.generateFleetId();
+    const fleet = (await import('../../../app/clone/clone-service.ts')).CloneService.generateFleetId();
     const text = Buffer.from(generateStarterPolicy({ fleet, admins, threshold }));
     const { version, diagnostics } = readPolicy({ path, bytes: text });
     if (version === null) throw Object.assign(new Error('the policy would not be valid'), { diagnostics });

@@ -1,11 +1,11 @@
 // `windlass trust policy`: drafts the next policy version, or signs it as an admin.
 
+import type { CloneAuthority } from '../../../app/clone/authority.ts';
+import type { CloneService } from '../../../app/clone/clone-service.ts';
 import { describePolicyRule, diffPolicies, type PolicyChange } from '../../../core/trust/policy/describe-policy.ts';
 import { draftNextPolicy } from '../../../core/trust/policy/next-policy.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../../core/trust/policy/policy-signers.ts';
-import type { CloneAuthority } from '../../../surface/clone-authority.ts';
-import type { CloneService } from '../../../surface/clone-service.ts';
 import { type Command, type CommandContext, UsageError } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -134,7 +134,7 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   await requireConfirmation(context, `Sign version ${number}?`);
 
   const nowMs = service.nowMs();
-  const name = `windlass/policy/${number}/${(await import('../../../surface/clone-service.ts')).CloneService.generateSuffix()}`;
+  const name = `windlass/policy/${number}/${(await import('../../../app/clone/clone-service.ts')).CloneService.generateSuffix()}`;
   const policyCommit = tag
     ? ((await service.clone.listFileCommits(policyPath(number)))[0] ?? authority.commit)
     : authority.commit;

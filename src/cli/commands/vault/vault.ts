@@ -1,6 +1,7 @@
 // `windlass vault get|list|rm|key`: inspect and remove secrets. A value is printed only with `--reveal`.
+
+import type { SecretName } from '../../../app/app.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
-import type { SecretName } from '../../../surface.ts';
 import { type Command, type Flag, type Flags, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatTable } from '../../views/table.ts';

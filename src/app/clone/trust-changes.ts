@@ -1,20 +1,20 @@
 // Finds what a pull request changes in trust/, and whether those changes are allowed.
-import { ANCHOR_PATH, readAnchorHint } from '../core/trust/anchor-hint.ts';
+import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import {
   describeTrustChanges,
   findTrustViolations,
   indexTrustFiles,
   listChangedTrustPaths,
   type TrustChange,
-} from '../operations/trust/review-trust-changes.ts';
-import type { Clone, CloneFile } from '../ports/clone.ts';
+} from '../../operations/trust/review-trust-changes.ts';
+import type { Clone, CloneFile } from '../../ports/clone.ts';
 import {
   type CloneAuthority,
   findEffectivePolicy,
   nullIfAbsent,
   POLICY_FOLDER,
   readTrustAtCommit,
-} from './clone-authority.ts';
+} from './authority.ts';
 
 /** The changes that HEAD makes to trust/, compared with one base commit. */
 export interface TrustChanges {

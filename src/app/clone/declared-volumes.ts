@@ -1,7 +1,7 @@
 // Reads a stack's named volumes from a clone, to show what a purge would delete.
-import { parseDocument } from '../core/spec/yaml.ts';
-import { decodeUtf8 } from '../core/trust/policy/policy-file.ts';
-import type { Clone, CloneFile } from '../ports/clone.ts';
+import { parseDocument } from '../../core/spec/yaml.ts';
+import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
+import type { Clone, CloneFile } from '../../ports/clone.ts';
 
 const COMPOSE_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'];
 

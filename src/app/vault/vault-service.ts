@@ -1,7 +1,7 @@
 // The operator's vault commands. A value leaves the vault only through `reveal` or an encrypted export.
-import { Fault } from '../core/fault.ts';
-import type { Envelope, Scope, Vault } from '../ports/vault.ts';
-import type { Dependencies } from './dependencies.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Dependencies } from '../../operations/dependencies.ts';
+import type { Envelope, Scope, Vault } from '../../ports/vault.ts';
 
 export interface SecretName {
   readonly key: string;

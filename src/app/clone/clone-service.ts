@@ -1,29 +1,29 @@
 // Signs statements in the user's clone with their git signing key, and evaluates them as a controller would.
 import { randomBytes } from 'node:crypto';
-import { Fault } from '../core/fault.ts';
-import { ANCHOR_PATH } from '../core/trust/anchor-hint.ts';
-import { type AuthorisationCode, getTrustHelp } from '../core/trust/authorisation-codes.ts';
-import type { PolicyVersion } from '../core/trust/policy/policy-file.ts';
-import { loadPolicySigners } from '../core/trust/policy/policy-signers.ts';
-import { evaluateRequest } from '../core/trust/request/evaluate-request.ts';
-import type { RequestEvaluation } from '../core/trust/request/request-evaluation.ts';
-import { requestPath } from '../core/trust/request/request-file.ts';
-import { findRequestRules } from '../core/trust/request/request-rules.ts';
-import type { ReasonCode } from '../core/trust/signature/signature-reasons.ts';
+import { Fault } from '../../core/fault.ts';
+import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
+import { type AuthorisationCode, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
+import type { PolicyVersion } from '../../core/trust/policy/policy-file.ts';
+import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { requestPath } from '../../core/trust/request/request-file.ts';
+import { findRequestRules } from '../../core/trust/request/request-rules.ts';
+import type { ReasonCode } from '../../core/trust/signature/signature-reasons.ts';
 import {
   formatStatement,
   type StatementClaims,
   type StatementType,
   type StatementVerification,
   verifyStatement,
-} from '../core/trust/statement.ts';
-import { detectRequestReuse, type RequestReuse } from '../operations/trust/request-reuse.ts';
-import type { Clone, CloneFile, FileChange, SigningConfig } from '../ports/clone.ts';
-import { type CloneAuthority, readTrustAtCommit } from './clone-authority.ts';
-import { listTrustChanges, type TrustChanges } from './clone-trust-changes.ts';
-import { type DeclaredVolumes, readDeclaredVolumes } from './clone-volumes.ts';
+} from '../../core/trust/statement.ts';
+import { detectRequestReuse, type RequestReuse } from '../../operations/trust/request-reuse.ts';
+import type { Clone, CloneFile, FileChange, SigningConfig } from '../../ports/clone.ts';
+import { type CloneAuthority, readTrustAtCommit } from './authority.ts';
+import { type DeclaredVolumes, readDeclaredVolumes } from './declared-volumes.ts';
+import { listTrustChanges, type TrustChanges } from './trust-changes.ts';
 
-export type { Clone, CloneFile, SigningConfig } from '../ports/clone.ts';
+export type { Clone, CloneFile, SigningConfig } from '../../ports/clone.ts';
 
 const NONCE_BYTES = 16;
 

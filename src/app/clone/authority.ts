@@ -1,14 +1,14 @@
 // Reads the trust anchor and the effective policy from a clone, without the controller's state.
-import { Fault } from '../core/fault.ts';
-import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../core/trust/anchor-hint.ts';
-import { getTrustHelp } from '../core/trust/authorisation-codes.ts';
-import { type PolicyDrift, resolvePolicyChain, type StoredPolicy } from '../core/trust/policy/policy-chain.ts';
-import { type PolicyFile, type PolicyVersion, policyPath } from '../core/trust/policy/policy-file.ts';
-import { loadPolicySigners, type PolicySigners } from '../core/trust/policy/policy-signers.ts';
-import type { RawGitObject } from '../core/trust/signature/verify-signature.ts';
-import { parseStatement } from '../core/trust/statement.ts';
-import type { TrustAnchor } from '../core/trust/trust-anchor.ts';
-import type { Clone } from '../ports/clone.ts';
+import { Fault } from '../../core/fault.ts';
+import { ANCHOR_PATH, type AnchorHint, readAnchorHint } from '../../core/trust/anchor-hint.ts';
+import { getTrustHelp } from '../../core/trust/authorisation-codes.ts';
+import { type PolicyDrift, resolvePolicyChain, type StoredPolicy } from '../../core/trust/policy/policy-chain.ts';
+import { type PolicyFile, type PolicyVersion, policyPath } from '../../core/trust/policy/policy-file.ts';
+import { loadPolicySigners, type PolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import type { RawGitObject } from '../../core/trust/signature/verify-signature.ts';
+import { parseStatement } from '../../core/trust/statement.ts';
+import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
+import type { Clone } from '../../ports/clone.ts';
 
 /** These two limits are the controller's defaults, because a clone cannot see its configuration. */
 const CLOCK_SKEW_MS = 5 * 60_000;

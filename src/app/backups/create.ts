@@ -1,0 +1,30 @@
+// Backs up a stack or a group of stacks.
+import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { backup } from '../../operations/backup/backup.ts';
+import { backupGroup, type GroupBackupResult } from '../../operations/backup/backup-group.ts';
+import type { BackupResult } from '../../operations/backup/backup-record.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isInInventory } from '../../operations/lifecycle/inventory.ts';
+import { requireStack } from '../stacks/lookup.ts';
+
+/** Creates an archive of a deployed stack. */
+export async function backUpStack(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+  note: (line: string) => void,
+): Promise<BackupResult> {
+  await requireStack(ctx, stack);
+  if (!isInInventory(ctx.deps.store, stack)) throw stackNotDeployedFault(stack);
+  return backup(ctx, stack, { signal, note });
+}
+
+/** Archives each stack of a group, and stores a group manifest with their dependency graph. */
+export function backUpGroup(
+  ctx: OperationContext,
+  group: string,
+  signal: AbortSignal,
+  note: (line: string) => void,
+): Promise<GroupBackupResult> {
+  return backupGroup(ctx, group, signal, note);
+}

@@ -1,0 +1,182 @@
+// Executes a plan in this process.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
+import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
+import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
+import { uninstall } from '../../operations/lifecycle/uninstall.ts';
+import { updateRestoreHolds } from '../../operations/reconcile/current-hold.ts';
+import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
+import type { Handover } from '../../operations/reconcile/handover.ts';
+import { getIdleOutcome } from '../../operations/reconcile/update-status.ts';
+import { acceptRevision } from '../../operations/source/accept-revision.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { baseDeployOptions, findHolds, type PlanView } from './plan.ts';
+import { updateDeployStatus, updateIdleStatuses, updateStatus, updateWaitingStatuses } from './record-status.ts';
+
+/**
+ * Deploys the plan's stacks, prunes unless the guard forbids it, and updates the conditions as the controller does.
+ * Throws HISTORY_REWRITTEN or LOCK_HELD before changing anything. Errors of single stacks are returned in `failures`.
+ */
+export async function applyPlan(
+  ctx: OperationContext,
+  view: PlanView,
+  {
+    withoutData = false,
+    note = () => {},
+    ...options
+  }: Pick<DeployOptions, 'signal' | 'stop' | 'progress' | 'trigger'> & {
+    readonly prune: boolean;
+    /** Receives progress from outside the deploy, such as resumed hooks and rollbacks. */
+    readonly note?: (line: string) => void;
+    readonly withoutData?: boolean;
+  },
+): Promise<{
+  readonly outcome: DeployOutcome | null;
+  readonly removed: readonly RunRecord[];
+  /** The undeclared stacks that keep running because their successor was not deployed. */
+  readonly kept: readonly Handover[];
+  readonly failures: ReadonlyMap<string, Fault>;
+}> {
+  if (view.rejection) throw view.rejection;
+  await acceptSnapshot(ctx, view.snapshot);
+  // A stack may have been suspended since the plan was shown.
+  const held = await findHolds(ctx, view.evaluations, view.snapshot, withoutData);
+  const work = view.work.filter((planned) => !held.has(planned.name));
+  await updateIdleStatuses(ctx, view, work, held);
+  const failures = new Map<string, Fault>();
+  const outgoing = options.prune && view.prunePlan.guard === null ? view.prunePlan.removable : [];
+  // Deploys and uninstalls resume their own interrupted hooks, because their result depends on them.
+  const selfRecovering = new Set([...work.map((entry) => entry.name), ...outgoing.map((entry) => entry.stack)]);
+  const recoverStacks = async (names: readonly string[]): Promise<void> => {
+    await Promise.all(names.map((name) => recoverStack(ctx, name, view, failures, note, options)));
+  };
+  await recoverStacks([...view.interrupted.keys()].filter((name) => !selfRecovering.has(name)));
+  let outcome: DeployOutcome | null = null;
+  if (work.length > 0) {
+    outcome = await deployUnblocked({
+      ...baseDeployOptions(ctx, view),
+      ...options,
+      stacks: work,
+      outgoing,
+    });
+    for (const [name, fault] of outcome.failures) failures.set(name, fault);
+    for (const planned of work)
+      if (!outcome.notStarted.includes(planned.name))
+        await updateDeployStatus(ctx, planned, failures.get(planned.name));
+    for (const planned of work) await rollBack(ctx, planned, failures.get(planned.name), view, note, options);
+  }
+  await recoverStacks((outcome?.notStarted ?? []).filter((name) => view.interrupted.has(name)));
+  if (outcome) await updateWaitingStatuses(ctx, view, outcome, failures);
+  const kept: Handover[] = [];
+  const removed: RunRecord[] = [...(outcome?.removed ?? [])];
+  const deployed = new Set(outcome?.runs.filter((run) => run.outcome === 'succeeded').map((run) => run.stack));
+  if (options.prune && view.prunePlan.guard === null)
+    for (const applied of view.prunePlan.removable)
+      try {
+        if (removed.some((run) => run.stack === applied.stack)) continue;
+        if (options.stop?.aborted || options.signal?.aborted) break;
+        // Keep a running stack if its successor was not deployed.
+        const handover = view.handovers.find(
+          ({ predecessor, successor }) => predecessor.stack === applied.stack && !deployed.has(successor),
+        );
+        if (handover) {
+          kept.push(handover);
+          if (view.interrupted.has(applied.stack)) await recoverStacks([applied.stack]);
+          continue;
+        }
+        removed.push(await uninstall(ctx, applied, options.trigger, options.signal ?? new AbortController().signal));
+      } catch (error) {
+        failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
+      }
+  return { outcome, removed, kept, failures };
+}
+
+/** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */
+async function rollBack(
+  ctx: OperationContext,
+  planned: EvaluatedStack,
+  fault: Fault | undefined,
+  view: PlanView,
+  note: (line: string) => void,
+  options: Pick<DeployOptions, 'signal' | 'stop' | 'progress'>,
+): Promise<void> {
+  if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || planned.stack.onFailure !== 'rollback')
+    return;
+  const index = await ctx.observer.observe([planned.name]);
+  if (!(await recordAutomaticRollback(ctx, await ctx.evaluator.reevaluate(planned, index), fault))) return;
+  const [rolledBack] = await ctx.evaluate([planned.name], view.snapshot, index);
+  if (rolledBack?.kind !== 'judged')
+    return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
+  const { failures } = await deploy({
+    ...baseDeployOptions(ctx, view),
+    ...options,
+    stacks: [rolledBack],
+    trigger: 'rollback',
+  });
+  const failed = failures.get(planned.name);
+  await updateDeployStatus(ctx, rolledBack, failed, view.snapshot);
+  note(
+    `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.snapshot.revision.commit.slice(0, 7)}`}`,
+  );
+}
+
+/**
+ * Resumes interrupted hooks and restores replica counts, even for a stack that is not deployed now, such as a
+ * suspended one.
+ */
+async function recoverStack(
+  ctx: OperationContext,
+  name: string,
+  view: PlanView,
+  failures: Map<string, Fault>,
+  note: (line: string) => void,
+  { signal = new AbortController().signal, stop }: Pick<DeployOptions, 'signal' | 'stop'>,
+): Promise<void> {
+  if (stop?.aborted || signal.aborted) return;
+  const log = (line: string): void => note(`${name}: ${line}`);
+  let fault: Fault | undefined;
+  try {
+    await resumeInterruptedWork(ctx, name, {
+      signal,
+      note: log,
+      newest: () => view.snapshot,
+      onResumed: (phase) => log(`${formatResumedPhase(phase)}${phase.fault ? `: ${phase.fault.message}` : ''}`),
+    });
+  } catch (error) {
+    fault = asFault(error, 'HOOK_FAILED');
+    // A running process has locked the stack since the plan was made.
+    if (fault.code === 'LOCK_HELD') return;
+    failures.set(name, fault);
+    if (fault.code === 'CANCELLED') return;
+  }
+  const evaluation = view.evaluations.find((candidate) => candidate.name === name);
+  if (evaluation?.kind !== 'judged') return;
+  try {
+    const evaluated = await ctx.evaluator.reevaluate(evaluation, await ctx.observer.observe('known'));
+    const hold = view.held.get(name) ?? null;
+    updateStatus(ctx, evaluated, view.snapshot, fault ? { kind: 'failed', fault } : getIdleOutcome(evaluated, hold));
+  } catch (error) {
+    // The hook's error takes precedence. Neither error stops the other stacks.
+    if (!fault) failures.set(name, asFault(error, 'ENGINE_REFUSED'));
+  }
+}
+
+async function acceptSnapshot(ctx: OperationContext, snapshot: FleetSnapshot): Promise<void> {
+  await acceptRevision(ctx.deps, snapshot.revision.commit);
+  updateRestoreHolds(ctx.deps, snapshot);
+}
+
+/** Accepts a commit that needs no deploy, so that its other settings, such as those for backups, take effect. */
+export async function acceptWithoutDeploy(ctx: OperationContext, view: PlanView): Promise<void> {
+  if (view.rejection) throw view.rejection;
+  try {
+    await acceptSnapshot(ctx, view.snapshot);
+  } catch (error) {
+    // Another process has accepted a newer commit in the meantime.
+    if (error instanceof Fault && (error.code === 'PLAN_STALE' || error.code === 'HISTORY_REWRITTEN')) return;
+    throw error;
+  }
+  await updateIdleStatuses(ctx, view, [], view.held);
+}

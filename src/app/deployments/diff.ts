@@ -1,0 +1,23 @@
+// Compares one stack in git with what is running.
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { fetchFleet } from '../source.ts';
+import { createPlan } from './plan.ts';
+
+/** Throws if the newest commit is rejected, because it then does not define the desired state. */
+export async function diffStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
+  const snapshot = await fetchFleet(ctx);
+  // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
+  if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
+    return requireEvaluation(name, await ctx.evaluate([name], snapshot, await ctx.observer.observe([name])));
+  const { evaluations, rejection } = await createPlan(ctx, [name]);
+  if (rejection) throw rejection;
+  return requireEvaluation(name, evaluations);
+}
+
+export function requireEvaluation(name: string, [evaluation]: readonly StackEvaluation[]): StackEvaluation {
+  if (!evaluation) throw new Fault('NOT_FOUND', `stack ${name} was not found`);
+  return evaluation;
+}

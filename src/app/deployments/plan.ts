@@ -1,0 +1,178 @@
+// Plans the deploy of the newest commit, without changing anything.
+import type { Fault } from '../../core/fault.ts';
+import { orderStacks } from '../../core/plan/dependencies.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import { needsWork, type OperationContext } from '../../operations/context.ts';
+import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
+import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
+import { type HookPreview, previewHooks } from '../../operations/hooks/due-phases.ts';
+import { previewUninstall } from '../../operations/hooks/load-revision.ts';
+import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
+import { isLocked } from '../../operations/leases.ts';
+import { listInventory, listUndeclared } from '../../operations/lifecycle/inventory.ts';
+import { type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
+import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
+import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
+import { findCurrentHold, findPendingRestoreHold } from '../../operations/reconcile/current-hold.ts';
+import {
+  type EvaluatedStack,
+  listChangedStacks,
+  type StackEvaluation,
+} from '../../operations/reconcile/evaluated-stack.ts';
+import { findHandovers, type Handover } from '../../operations/reconcile/handover.ts';
+import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { checkSnapshot, fetchFleet } from '../source.ts';
+import { createUnknownStackFault } from '../stacks/lookup.ts';
+
+export interface PlanView {
+  readonly snapshot: FleetSnapshot;
+  readonly evaluations: readonly StackEvaluation[];
+  /** The stacks that need a deploy and are neither blocked nor held. */
+  readonly work: readonly EvaluatedStack[];
+  /** The hold of each held stack. */
+  readonly held: ReadonlyMap<string, Hold>;
+  /** Describes each stack's interrupted hooks, which are resumed before anything else. */
+  readonly interrupted: ReadonlyMap<string, readonly string[]>;
+  /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
+  readonly rejection: Fault | null;
+  readonly layers: readonly (readonly string[])[];
+  /** The hook phases that each stack's deploy or uninstall will run. */
+  readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
+  /** For each stack whose uninstall hooks cannot run, the reason. */
+  readonly lostHooks: ReadonlyMap<string, string>;
+  readonly prunePlan: PrunePlan;
+  /** The undeclared stacks that were created by a request and were never in git. */
+  readonly byRequest: readonly string[];
+  /** The pruned stacks whose port or name is taken over. Each is removed just before its successor starts. */
+  readonly handovers: readonly Handover[];
+  /** The plan's digest, or '' if there is nothing to deploy. */
+  readonly digest: string;
+}
+
+/**
+ * `withoutData` also deploys new stacks whose approved restore is pending. With `prune: false`, undeclared stacks are
+ * kept.
+ */
+export async function createPlan(
+  ctx: OperationContext,
+  stacks: readonly string[] = [],
+  { withoutData = false, prune = true } = {},
+): Promise<PlanView> {
+  const snapshot = await fetchFleet(ctx);
+  const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
+  // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
+  const rejection = await checkSnapshot(ctx, snapshot);
+  for (const name of stacks)
+    if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
+  const names = stacks.length > 0 ? stacks : declared;
+  // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
+  const index = await ctx.observer.observe(declared);
+  const inventory = listInventory(ctx.deps.store);
+  const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
+  const outgoing = prune && prunePlan.guard === null ? prunePlan.removable : [];
+  const evaluations = await ctx.evaluate(names, snapshot, index, {
+    pruned: outgoing,
+    undeclared: listUndeclared(snapshot.fleet, inventory),
+  });
+  const held = await findHolds(ctx, evaluations, snapshot, withoutData);
+  const work = evaluations.filter(
+    (evaluation): evaluation is EvaluatedStack =>
+      evaluation.kind === 'judged' && needsWork(evaluation) && !held.has(evaluation.name),
+  );
+  const handovers = findHandovers(listChangedStacks(evaluations), index, outgoing);
+  const layers = orderStacks(snapshot.fleet.stacks, work);
+  const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
+  const uninstallHooks = await previewUninstallHooks(ctx, prunePlan);
+  const hooks = new Map([
+    ...work.map((planned) => [planned.name, previewHooks(planned)] as const),
+    ...uninstallHooks.hooks,
+  ]);
+  return {
+    snapshot,
+    evaluations,
+    work,
+    held,
+    interrupted: describeInterrupted(ctx, stacks),
+    hooks,
+    lostHooks: uninstallHooks.lost,
+    rejection,
+    layers,
+    prunePlan,
+    byRequest: listRequestStacks(ctx.deps.store, snapshot.fleet).map(({ stack }) => stack),
+    handovers,
+    digest,
+  };
+}
+
+function describeInterrupted(
+  ctx: OperationContext,
+  selected: readonly string[],
+): ReadonlyMap<string, readonly string[]> {
+  const interrupted = listInterruptedStacks(ctx).filter(
+    (name) => (selected.length === 0 || selected.includes(name)) && !isLocked(ctx.deps, name),
+  );
+  return new Map(interrupted.sort().map((name) => [name, describeUnfinishedWork(ctx, name)]));
+}
+
+export async function previewUninstallHooks(
+  ctx: OperationContext,
+  { removable }: PrunePlan,
+): Promise<{
+  readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
+  readonly lost: ReadonlyMap<string, string>;
+}> {
+  const hooks = new Map<string, readonly HookPreview[]>();
+  const lost = new Map<string, string>();
+  for (const applied of removable) {
+    const preview = await previewUninstall(ctx, applied);
+    hooks.set(applied.stack, preview.hooks);
+    if (preview.lost !== null) lost.set(applied.stack, describeLostHooks(preview.lost));
+  }
+  return { hooks, lost };
+}
+
+/** Returns the step-by-step output of a dry run. */
+export async function previewSteps(ctx: OperationContext, view: PlanView): Promise<string> {
+  let text = '';
+  if (view.work.length > 0)
+    await deploy({
+      ...baseDeployOptions(ctx, view),
+      stacks: view.work,
+      trigger: 'plan',
+      dryRun: true,
+      preview: (part) => {
+        text += part;
+      },
+    });
+  return text.trimEnd();
+}
+
+export function baseDeployOptions(ctx: OperationContext, view: PlanView): Pick<DeployOptions, 'ctx' | 'layers'> {
+  return { ctx: ctx, layers: view.layers };
+}
+
+export async function findHolds(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  snapshot: FleetSnapshot,
+  withoutData: boolean,
+): Promise<ReadonlyMap<string, Hold>> {
+  const held = new Map<string, Hold>();
+  const unfinished = listUnfinishedRestores(ctx.deps);
+  for (const evaluation of evaluations) {
+    if (evaluation.kind !== 'judged') continue;
+    const hold = findCurrentHold(ctx.deps, evaluation.stack, unfinished);
+    if (hold) held.set(evaluation.name, hold);
+  }
+  const isNew = ({ name }: StackEvaluation): boolean => !held.has(name) && ctx.deps.store.applied(name) === null;
+  if (withoutData || !ctx.deps.trust?.anchor || !evaluations.some(isNew)) return held;
+  const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');
+  const awaited = await findPendingRestores(ctx.deps, snapshot.revision.commit);
+  for (const evaluation of evaluations) {
+    const hold = isNew(evaluation) ? findPendingRestoreHold(ctx.deps, awaited, evaluation.name) : null;
+    if (hold) held.set(evaluation.name, hold);
+  }
+  return held;
+}

@@ -1,0 +1,82 @@
+// Uninstalls the stacks that were removed from git.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
+import { listOrphanedVolumes, type OrphanedVolume, uninstall } from '../../operations/lifecycle/uninstall.ts';
+import { deleteRequestStack, isTemporaryStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { checkSnapshot, fetchFleet } from '../source.ts';
+import { assertNotRestoring } from '../stacks/holds.ts';
+import { previewUninstallHooks } from './plan.ts';
+
+/**
+ * Plans a prune of all undeclared stacks, or of `names` even with `prune: false`. `blocker` is an error that no
+ * confirmation overrides. Throws HISTORY_REWRITTEN or NOT_VERIFIED, because a rejected tip cannot prove that a stack
+ * was removed.
+ */
+export async function previewPrune(
+  ctx: OperationContext,
+  names: readonly string[] = [],
+): Promise<{
+  readonly prunePlan: PrunePlan;
+  /** The undeclared stacks that were created by a request and were never in git. */
+  readonly byRequest: readonly string[];
+  readonly lostHooks: ReadonlyMap<string, string>;
+  readonly orphans: readonly OrphanedVolume[];
+  readonly blocker: Fault | null;
+}> {
+  const snapshot = await fetchFleet(ctx);
+  const rejection = await checkSnapshot(ctx, snapshot);
+  if (rejection) throw rejection;
+  const { store, settings } = ctx.deps;
+  const inventory = listInventory(store);
+  const prunePlan =
+    names.length > 0
+      ? planNamedPrune(snapshot.fleet, inventory, names)
+      : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
+  for (const name of names) assertNotRestoring(ctx, name);
+  for (const applied of names.length > 0 ? prunePlan.removable : [])
+    if (isTemporaryStack(store, applied))
+      throw new Fault(
+        'LOCK_HELD',
+        `cannot prune stack ${applied.stack}: it belongs to a restore or a drill, which will remove it`,
+      );
+  const unreadable = snapshot.fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
+  return {
+    prunePlan,
+    byRequest: listRequestStacks(store, snapshot.fleet).map(({ stack }) => stack),
+    lostHooks: (await previewUninstallHooks(ctx, prunePlan)).lost,
+    orphans: listOrphanedVolumes(ctx.deps),
+    blocker: unreadable ? new Fault('PRUNE_GUARD', `cannot load the fleet: ${unreadable.summary}`) : null,
+  };
+}
+
+/** Prunes the list that the operator reviewed, identified by `digest`. A failing stack does not stop the others. */
+export async function pruneStacks(
+  ctx: OperationContext,
+  digest: string,
+  stop: AbortSignal,
+  signal: AbortSignal,
+  names: readonly string[] = [],
+): Promise<{ readonly removed: readonly RunRecord[]; readonly failures: ReadonlyMap<string, Fault> }> {
+  const { prunePlan, byRequest: requestStacks, blocker } = await previewPrune(ctx, names);
+  if (blocker) throw blocker;
+  if (digest !== prunePlan.digest)
+    throw new Fault(
+      'PLAN_STALE',
+      `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
+    );
+  const removed: RunRecord[] = [];
+  const failures = new Map<string, Fault>();
+  for (const applied of prunePlan.removable) {
+    if (stop.aborted) break;
+    try {
+      removed.push(await uninstall(ctx, applied, 'prune', signal));
+      if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.store, applied.stack, false);
+    } catch (error) {
+      failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
+    }
+  }
+  return { removed, failures };
+}

@@ -1,0 +1,48 @@
+// Saves a plan for later, and checks that it is still current.
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { createPlan, type PlanView } from './plan.ts';
+
+/** The file that `plan --out` writes. It holds digests instead of actions: `apply` plans again and compares them. */
+export interface SavedPlan {
+  readonly windlass: 'plan';
+  readonly version: 1;
+  readonly source: string;
+  readonly revision: string;
+  readonly stacks: readonly string[];
+  readonly digest: string;
+  /** The digest of the list of stacks to uninstall. */
+  readonly prune: string;
+  readonly madeAtMs: number;
+}
+
+export function savePlan(ctx: OperationContext, view: PlanView, stacks: readonly string[]): SavedPlan {
+  return {
+    windlass: 'plan',
+    version: 1,
+    source: ctx.deps.source.spec.name,
+    revision: view.snapshot.revision.commit,
+    stacks,
+    digest: view.digest,
+    prune: view.prunePlan.digest,
+    madeAtMs: ctx.deps.clock.nowMs(),
+  };
+}
+
+/** Recomputes a saved plan. Throws PLAN_STALE if the repository or the engine has changed. */
+export async function revalidatePlan(
+  ctx: OperationContext,
+  saved: SavedPlan,
+  options: { readonly withoutData?: boolean; readonly prune?: boolean } = {},
+): Promise<PlanView> {
+  const view = await createPlan(ctx, saved.stacks, options);
+  if (view.digest !== saved.digest || view.prunePlan.digest !== saved.prune)
+    throw new Fault(
+      'PLAN_STALE',
+      `the plan saved at ${saved.revision.slice(0, 12)} is stale: the repository or the engine has changed`,
+      {
+        data: { saved: saved.digest || 'nothing to do', now: view.digest || 'nothing to do' },
+      },
+    );
+  return view;
+}

@@ -1,0 +1,81 @@
+// Lists requests with their state and signatures.
+import { Fault } from '../../core/fault.ts';
+import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import {
+  type RecordedSignature,
+  readReceiptRequest,
+  readReceiptSignatures,
+} from '../../operations/requests/read-receipt.ts';
+import { listRequestProgress, type RequestProgressItem } from '../../operations/requests/request-progress.ts';
+import type { Discard } from '../../operations/restore/plan/discards.ts';
+import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
+import { loadTrust } from '../trust/status.ts';
+
+export interface RequestView {
+  readonly id: string;
+  /** Null until a controller has seen the request. */
+  readonly snapshot: RequestSnapshot | null;
+  /** Null if the request is not in the newest commit. */
+  readonly evaluation: RequestEvaluation | null;
+  /** The request as it was claimed, or null before that. Signatures are only included when it is queried by ID. */
+  readonly claimed: {
+    readonly request: SignedRequest | null;
+    readonly signatures: readonly RecordedSignature[];
+  } | null;
+  /**
+   * The live data that the request would replace or remove; for a claimed request, as of the claim. Null if this is
+   * unknown or the request was not queried by ID.
+   */
+  readonly discards: readonly Discard[] | null;
+  /** The results of the request's work so far. */
+  readonly items: readonly RequestProgressItem[];
+  /** The reasons that the signers gave. They are only included when the request is queried by ID. */
+  readonly said: readonly SignerComment[];
+}
+
+/** Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. */
+export async function listRequests(ctx: OperationContext, only?: string): Promise<readonly RequestView[]> {
+  const trust = await loadTrust(ctx);
+  const views = new Map<string, RequestView>();
+  const add = async (id: string, evaluation: RequestEvaluation | null): Promise<void> => {
+    const receipt = trust.ledger.receipt(id);
+    const claimed = receipt && {
+      request: readReceiptRequest(receipt),
+      signatures: only === undefined ? [] : await readReceiptSignatures(receipt, trust.anchor.clockSkewMs),
+    };
+    const reasons = only === undefined ? [] : await listSignerComments(trust, id);
+    const items = listRequestProgress(ctx.deps, id);
+    const unclaimed = only === undefined || claimed !== null ? null : (evaluation?.request ?? null);
+    const discards = unclaimed
+      ? await findDiscards(ctx, unclaimed)
+      : only === undefined
+        ? null
+        : await readStoredDiscards(ctx, id);
+    views.set(id, { id, snapshot: trust.ledger.snapshot(id), evaluation, claimed, discards, items, said: reasons });
+  };
+  const evaluations = new Map(trust.requests.map(({ id, evaluation }) => [id, evaluation]));
+  for (const id of new Set([...trust.ledger.snapshots().map((request) => request.id), ...evaluations.keys()]))
+    if (only === undefined || only === id) await add(id, evaluations.get(id) ?? null);
+  for (const { id, evaluation } of trust.misnamed)
+    if (only === undefined || only === id)
+      views.set(id, { id, snapshot: null, evaluation, claimed: null, discards: null, items: [], said: [] });
+  return [...views.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+async function findDiscards(ctx: OperationContext, request: SignedRequest): Promise<readonly Discard[] | null> {
+  const { listRequestDiscards } = await import('../../operations/requests/request-discards.ts');
+  try {
+    return await listRequestDiscards(ctx, request, new AbortController().signal);
+  } catch (error) {
+    if (error instanceof Fault) return null;
+    throw error;
+  }
+}
+
+async function readStoredDiscards(ctx: OperationContext, id: string): Promise<readonly Discard[] | null> {
+  const { getStoredDiscards } = await import('../../operations/requests/request-discards.ts');
+  return getStoredDiscards(ctx.deps, id);
+}

@@ -1,0 +1,53 @@
+// Suspends and resumes stacks.
+import { Fault } from '../../core/fault.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import { REQUEST_INTENT_PREFIX } from '../../operations/archive/catalog.ts';
+import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isLocked } from '../../operations/leases.ts';
+import type { RequestOperation } from '../../operations/requests/request-operation.ts';
+import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+
+/** Returns the run that is in progress on a stack, or null if the stack is not locked. */
+export function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
+  if (!isLocked(ctx.deps, stack)) return null;
+  return ctx.deps.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
+}
+
+export function holdStack(ctx: OperationContext, stack: string, hold: Omit<Hold, 'sinceMs' | 'service'>): void {
+  ctx.deps.store.putHold(stack, { ...hold, service: '', sinceMs: ctx.deps.clock.nowMs() });
+}
+
+/** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
+export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
+  const { store } = ctx.deps;
+  assertNotRestoring(ctx, stack);
+  assertNotMoving(ctx, stack);
+  abandonMove(ctx, stack);
+  const lifted = store.holds(stack);
+  for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
+  store.deleteValue(`refused/${stack}`);
+  return lifted;
+}
+
+/** Also checks the stored requests, because the source stack has a quiesce record during only a part of a move. */
+function assertNotMoving(ctx: OperationContext, stack: string): void {
+  const { trust, store } = ctx.deps;
+  const moves = [...store.values(REQUEST_INTENT_PREFIX)].flatMap(([key, work]) => {
+    const { operation, plan } = work as RequestOperation;
+    return operation === 'move' && plan.stack === stack ? [key.slice(REQUEST_INTENT_PREFIX.length)] : [];
+  });
+  const quiescedBy = getActiveMove(ctx, stack);
+  for (const move of quiescedBy === null ? moves : [quiescedBy, ...moves]) {
+    const state = trust?.ledger?.snapshot(move)?.state;
+    // Without the controller's trust settings there is no ledger, so assume that the move is unfinished.
+    if (!trust?.ledger || state === 'claimed' || state === 'executing')
+      throw new Fault('LOCK_HELD', `the request ${move}, which moves ${stack}, is not finished`);
+  }
+}
+
+export function assertNotRestoring(ctx: OperationContext, stack: string): void {
+  const restoring = listUnfinishedRestores(ctx.deps).find(({ plan }) => plan.target === stack);
+  if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
+}

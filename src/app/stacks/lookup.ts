@@ -1,0 +1,34 @@
+// Checks the stack names that a caller gives.
+import { Fault } from '../../core/fault.ts';
+import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { findRootStack } from '../../operations/source/stack-names.ts';
+import { fetchFleet } from '../source.ts';
+import { listStatuses } from './status.ts';
+
+/** The stack that the name `root` addresses. */
+export function resolveRootAlias(
+  ctx: OperationContext,
+  { deployedOnly }: { readonly deployedOnly: boolean },
+): Promise<string> {
+  return findRootStack(ctx.deps.store, deployedOnly ? null : async () => (await fetchFleet(ctx)).fleet);
+}
+
+/** Throws NOT_FOUND like `getStackStatus`, without loading the stack's details. */
+export async function requireStack(ctx: OperationContext, name: string): Promise<void> {
+  if (listStatuses(ctx).some((status) => status.name === name)) return;
+  const snapshot = await fetchFleet(ctx);
+  if (!snapshot.fleet.stacks.has(name) && !snapshot.fleet.broken.has(name))
+    throw createUnknownStackFault(ctx, name, snapshot);
+}
+
+export function createUnknownStackFault(ctx: OperationContext, name: string, snapshot: FleetSnapshot): Fault {
+  if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
+    return new Fault(
+      'NOT_FOUND',
+      `stack ${name} was created by a request and is not declared in git; run \`windlass diff ${name}\` to see its drift, or \`windlass prune ${name}\` to remove it`,
+    );
+  return unknownStackFault(name, snapshot.fleet, snapshot.revision);
+}

@@ -1,0 +1,28 @@
+// Renders the Compose project of a stack.
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { maskModel } from '../../operations/resolve/mask-model.ts';
+import { fetchFleet } from '../source.ts';
+import { createUnknownStackFault } from './lookup.ts';
+
+/** The resolved Compose project, secrets masked. `report` gets its warnings and the errors that only prevent a deploy. */
+export async function renderStack(
+  ctx: OperationContext,
+  name: string,
+  report?: (diagnostic: Diagnostic) => void,
+): Promise<unknown> {
+  const newest = await fetchFleet(ctx);
+  const requestStack = listRequestStacks(ctx.deps.store, newest.fleet).find((applied) => applied.stack === name);
+  const snapshot = requestStack ? await ctx.reader.read(requestStack.revision) : newest;
+  const stack = snapshot.fleet.stacks.get(name);
+  const errors = snapshot.fleet.broken.get(name);
+  if (!stack) throw errors ? new InvalidStack(errors) : createUnknownStackFault(ctx, name, snapshot);
+  const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, {
+    closed: true,
+    allowBlocked: true,
+  });
+  for (const diagnostic of resolved.diagnostics) report?.(diagnostic);
+  return maskModel(await resolved.modelText(), resolved.desired, ctx.deps.redact);
+}

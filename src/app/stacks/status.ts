@@ -1,0 +1,74 @@
+// Reads the stored status of all stacks.
+import type { Applied, Attempt, Hold } from '../../core/state/applied.ts';
+import { computeStatus } from '../../core/status/compute-status.ts';
+import type { Condition } from '../../core/status/condition.ts';
+import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
+import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
+import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import type { DrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
+
+export interface StackStatus {
+  readonly name: string;
+  readonly conditions: readonly Condition[];
+  readonly applied: Applied | null;
+  readonly attempt: Attempt | null;
+  readonly holds: readonly Hold[];
+  /** Only set for a single stack. Null if it has neither archives nor a backup schedule. */
+  readonly backup?: BackupStatus | null;
+  /** Only set for a single stack. Null if it has no drills. */
+  readonly drill?: DrillStatus | null;
+  /** Only for a single stack: the tracked files that its services have changed. */
+  readonly serviceFiles?: readonly ServiceFile[];
+}
+
+export function listStatuses(ctx: OperationContext): readonly StackStatus[] {
+  const { store } = ctx.deps;
+  const conditions = store.allConditions();
+  const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
+  // A hold for a missed restore does not list a stack on its own. If git declares the stack, it has conditions.
+  const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestoredHold)).map(([name]) => name);
+  const unrestored = findUnrestoredReplicas(ctx);
+  const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
+  return [...names].sort().map((name) => ({
+    name,
+    conditions: withUnrestoredReplicas(ctx, name, conditions.get(name) ?? [], unrestored),
+    applied: store.applied(name),
+    attempt: store.attempt(name),
+    holds: listVisibleHolds(ctx.deps, name),
+  }));
+}
+
+/**
+ * Overrides the stored conditions of a stack whose replica counts a hook did not restore, because it is not ready.
+ */
+export function withUnrestoredReplicas(
+  ctx: OperationContext,
+  stack: string,
+  previous: readonly Condition[],
+  unrestored: ReturnType<typeof findUnrestoredReplicas>,
+): readonly Condition[] {
+  const failure = unrestored.get(stack);
+  if (!failure) return previous;
+  const { conditions } = computeStatus({
+    nowMs: failure.atMs,
+    previous,
+    revision: previous.find(({ type }) => type === 'Ready')?.revision ?? '',
+    appliedRevision: ctx.deps.store.applied(stack)?.revision ?? '',
+    rolledBack: null,
+    verified: { kind: 'disabled' },
+    outcome: {
+      kind: 'failed',
+      fault: { code: failure.fault.code, message: ctx.deps.redact(failure.fault.message) },
+    },
+    health: null,
+    failures: 0,
+  });
+  const isOverridden = ({ type }: Condition): boolean =>
+    type === 'Ready' || type === 'Reconciling' || type === 'Stalled';
+  return conditions.map((computed) =>
+    isOverridden(computed) ? computed : (previous.find(({ type }) => type === computed.type) ?? computed),
+  );
+}

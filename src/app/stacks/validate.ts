@@ -1,0 +1,87 @@
+// Validates the documents and Compose files of the newest commit.
+import { indexObserved } from '../../core/diff/observed-index.ts';
+import { asFault, type Fault } from '../../core/fault.ts';
+import { checkRenderedHooks } from '../../core/render/hooks.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
+import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
+import { tolerateMissingKeys } from '../../operations/sops/decrypt.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { fetchFleet } from '../source.ts';
+
+/** An empty engine, for checks that use only the declarations. */
+const NOTHING_OBSERVED = indexObserved({
+  engineId: '',
+  atMs: 0,
+  containers: [],
+  networks: [],
+  volumes: [],
+  images: [],
+});
+
+/**
+ * Returns all diagnostics of the newest commit, including its requests and policies. It resolves every stack, so
+ * Compose's errors are included.
+ */
+export async function validateFleet(ctx: OperationContext): Promise<{
+  readonly snapshot: FleetSnapshot;
+  readonly diagnostics: readonly Diagnostic[];
+  readonly faults: readonly Fault[];
+}> {
+  const { snapshot, diagnostics: declared } = await validateDeclarations(ctx);
+  const diagnostics = [...declared];
+  const faults: Fault[] = [];
+  const claimants: { name: string; resolved: { desired: Desired } }[] = [];
+  await Promise.all(
+    [...snapshot.fleet.stacks.values()].map(async (stack) => {
+      try {
+        const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
+        const { desired } = resolved;
+        claimants.push({ name: stack.name, resolved });
+        diagnostics.push(...resolved.diagnostics);
+        diagnostics.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
+        // The loader has already checked a plain project's service names against its Compose file, so skip
+        // duplicates.
+        const reported = new Set(stack.warnings.map(({ code, place }) => JSON.stringify([code, place])));
+        for (const diagnostic of await validateHookReferences(ctx.deps, stack, snapshot, desired, null))
+          if (!reported.has(JSON.stringify([diagnostic.code, diagnostic.place]))) diagnostics.push(diagnostic);
+      } catch (error) {
+        if (error instanceof Error && 'diagnostics' in error)
+          diagnostics.push(...tolerateMissingKeys(stack, error.diagnostics as Diagnostic[]));
+        else faults.push(asFault(error, 'COMPOSE_FAILED'));
+      }
+    }),
+  );
+  const selfConflicting = new Set(
+    claimants.filter((stack) => findInternalPortConflict(stack) !== null).map(({ name }) => name),
+  );
+  for (const [name, { code, message, help }] of findClaimConflicts(claimants, NOTHING_OBSERVED)) {
+    const place = snapshot.fleet.stacks.get(name)?.place;
+    // A conflict between two stacks is only a warning, because one of them may be stopped.
+    const severity = selfConflicting.has(name) ? 'error' : 'warning';
+    diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
+  }
+  return { snapshot, diagnostics, faults };
+}
+
+/** Like `validate`, but without resolving the stacks through Compose. */
+export async function validateDeclarations(ctx: OperationContext): Promise<{
+  readonly snapshot: FleetSnapshot;
+  readonly diagnostics: readonly Diagnostic[];
+}> {
+  const snapshot = await fetchFleet(ctx);
+  const diagnostics: Diagnostic[] = [...snapshot.fleet.diagnostics];
+  for (const broken of snapshot.fleet.broken.values()) diagnostics.push(...broken);
+  for (const stack of snapshot.fleet.stacks.values()) {
+    diagnostics.push(...stack.warnings, ...checkRenderedHooks(stack, snapshot.fleet.stacks));
+  }
+  // The import is lazy, so that a fleet without requests or policies does not load the key parsers.
+  if (snapshot.listing.entries.some(({ path }) => path.startsWith('requests/') || path.startsWith('trust/policy/'))) {
+    const { checkTrustDocuments } = await import('../../operations/trust/check-documents.ts');
+    diagnostics.push(...(await checkTrustDocuments(ctx.deps, snapshot.listing.entries)));
+  }
+  return { snapshot, diagnostics };
+}

@@ -1,0 +1,42 @@
+// Waits until a condition of a stack is true.
+import type { Condition, ConditionType } from '../../core/status/condition.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import { withUnrestoredReplicas } from './status.ts';
+
+/** How often `wait` reports what it is waiting for. */
+const WAIT_PROGRESS_MS = 10_000;
+
+/**
+ * Waits until the condition is True, at `revision` if one is given. Returns null on timeout, or as soon as a stack
+ * that should become Ready is Stalled at that revision.
+ */
+export async function waitForCondition(
+  ctx: OperationContext,
+  stack: string,
+  type: ConditionType,
+  timeoutMs: number,
+  revision: string | null,
+  signal?: AbortSignal,
+  note?: (line: string) => void,
+): Promise<Condition | null> {
+  const { store, clock } = ctx.deps;
+  let lastReportMs = clock.nowMs();
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  for (;;) {
+    const conditions = withUnrestoredReplicas(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));
+    const matchesRevision = (condition: Condition): boolean =>
+      revision === null || condition.revision.startsWith(revision);
+    const found = conditions.find((condition) => condition.type === type);
+    if (found?.status === 'True' && matchesRevision(found)) return found;
+    // A stall needs the operator. Give up early only for a given revision, or the stall might be an older one.
+    const stalled = revision === null ? undefined : conditions.find((condition) => condition.type === 'Stalled');
+    if (type === 'Ready' && stalled?.status === 'True' && matchesRevision(stalled)) return null;
+    if (clock.nowMs() >= deadlineMs) return null;
+    if (clock.nowMs() - lastReportMs >= WAIT_PROGRESS_MS) {
+      lastReportMs = clock.nowMs();
+      note?.([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
+    }
+    await clock.sleep(100, signal);
+  }
+}

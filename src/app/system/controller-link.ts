@@ -1,0 +1,50 @@
+// Finds and signals the controller that runs on the same state directory.
+import { ReconcileTriggers } from '../../controller/reconcile-triggers.ts';
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+
+/** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
+const HEARTBEAT_TIMEOUT_MS = 15_000;
+
+/** The controller that runs on this state directory, if any. */
+export function findController(ctx: OperationContext): { readonly owner: string; readonly sinceMs: number } | null {
+  const stored = ctx.deps.store.value('controller') as { owner: string; sinceMs: number; beatMs?: number } | undefined;
+  if (!stored || ctx.deps.settings.hasEnded(stored.owner)) return null;
+  return ctx.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
+}
+
+/**
+ * Asks the running controller to reconcile, and waits for its acknowledgement. Returns false if no controller is
+ * running.
+ */
+export async function triggerReconcile(
+  ctx: OperationContext,
+  stack: string,
+  fetch: boolean,
+  timeoutMs: number,
+): Promise<boolean> {
+  if (!findController(ctx)) return false;
+  const { store, clock } = ctx.deps;
+  const triggers = new ReconcileTriggers(store);
+  const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
+  triggers.add(trigger);
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  while (!triggers.isAcknowledged(trigger)) {
+    if (clock.nowMs() > deadlineMs)
+      throw new Fault('ENGINE_TIMEOUT', `the controller did not respond within ${Math.round(timeoutMs / 1000)} s`);
+    await clock.sleep(50);
+  }
+  return true;
+}
+
+/**
+ * Triggers a reconcile of the stack. Returns false if no controller responds; stored changes still take effect later.
+ */
+export async function notifyController(ctx: OperationContext, stack: string, fetch = false): Promise<boolean> {
+  try {
+    return await triggerReconcile(ctx, stack, fetch, 10_000);
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return false;
+    throw error;
+  }
+}

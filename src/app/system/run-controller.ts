@@ -1,0 +1,16 @@
+// Runs the controller in this process.
+import { Controller } from '../../controller/controller.ts';
+import type { Observer } from '../../engine/observer.ts';
+import type { OperationContext } from '../../operations/context.ts';
+
+export function createController(
+  ctx: OperationContext,
+  options: {
+    readonly pollMs: number;
+    readonly intervalMs: number;
+    readonly log: (line: string) => void;
+    readonly progress?: (stack: string) => Observer;
+  },
+): Controller {
+  return new Controller({ deps: ctx.deps, ...options });
+}
