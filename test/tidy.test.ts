@@ -19,8 +19,8 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Hooks run around whole operations, never around single engine calls, so they have one entry point.
   'operations/hooks': ['core', 'ports', 'engine', 'refs', 'hooks', 'operations'],
   controller: ['core', 'ports', 'operations', 'controller', 'engine/observer.ts'],
-  surface: ['core', 'ports', 'operations', 'controller', 'engine', 'surface'],
-  cli: ['core', 'surface', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
+  app: ['core', 'ports', 'operations', 'controller', 'engine', 'app'],
+  cli: ['core', 'app', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
   settings: ['core', 'cli/command.ts', 'wire', 'source-settings'],
   'source-settings': ['core', 'cli/command.ts', 'wire'],
   wire: ['*'],
