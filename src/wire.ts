@@ -1,4 +1,5 @@
 // The composition root: creates the adapters and assembles them into the dependencies of all operations.
+
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -49,6 +50,7 @@ import { SOURCE_KEY } from './operations/source/accept-revision.ts';
 import type { ArchiveBackend } from './ports/archive-backend.ts';
 import type { SourceSpec } from './ports/source.ts';
 import type { TrustConfig } from './ports/trust-config.ts';
+import { State } from './state/state.ts';
 
 export interface DependencyOptions {
   /** The directory is created with mode 0700 if it is missing. */
@@ -138,6 +140,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   }
   const clock = new RealClock();
   const store = openStore({ directory: stateDir });
+  const state = new State(store);
   const key = process.env['WINDLASS_AGE_KEY'];
   const vaultOptions = options.vault ?? { kind: 'embedded' };
   const identity = openAgeIdentity({
@@ -218,6 +221,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   return {
     clock,
     store,
+    state,
     vault,
     envelope: createAgeEnvelope(identity),
     providers: {

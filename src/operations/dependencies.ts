@@ -1,4 +1,5 @@
 // The ports and settings that every operation receives. They are created once, at startup.
+
 import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -14,6 +15,7 @@ import type { Source } from '../ports/source.ts';
 import type { Store } from '../ports/store.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 import type { Envelope, Vault } from '../ports/vault.ts';
+import type { State } from '../state/state.ts';
 
 export interface Settings {
   /** The absolute path of the state directory. */
@@ -53,6 +55,7 @@ export interface Dependencies {
   readonly jobs: JobRunner;
   readonly net: Net;
   readonly store: Store;
+  readonly state: State;
   /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
   readonly archives: ArchiveBackend | null;

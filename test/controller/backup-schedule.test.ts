@@ -1,4 +1,5 @@
 // Scheduled backups under the controller, with a simulated clock and real archive files.
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { App } from '../../src/app/app.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
@@ -8,6 +9,7 @@ import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { leaseName } from '../../src/operations/leases.ts';
+import { State } from '../../src/state/state.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
@@ -243,6 +245,7 @@ it.each(['a request', 'another process'])(
     const otherProcess = {
       ...deps,
       store: Object.create(deps.store),
+      state: new State(deps.store),
       settings: { ...deps.settings, owner: 'another' },
     };
     const ctx = initiator === 'a request' ? sim.ctx : new OperationContext(otherProcess);

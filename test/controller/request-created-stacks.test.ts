@@ -1,4 +1,5 @@
 // Tests how the controller manages stacks that a request created and git does not declare.
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { App } from '../../src/app/app.ts';
@@ -18,6 +19,7 @@ import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
 import type { Store } from '../../src/ports/store.ts';
+import { State } from '../../src/state/state.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
 
 const COMPOSE =
@@ -97,7 +99,13 @@ describe('a stack created by a request', () => {
         };
       },
     };
-    const other: Dependencies = { ...deps, store, payloads, settings: { ...deps.settings, owner: 'other' } };
+    const other: Dependencies = {
+      ...deps,
+      store,
+      state: new State(store),
+      payloads,
+      settings: { ...deps.settings, owner: 'other' },
+    };
     void backup(new OperationContext(other), stack, { signal: never }).catch(() => {});
     await world.sim.run(reading.promise);
     // Extend the lease, because its heartbeat runs in real time and the simulated clock is faster.

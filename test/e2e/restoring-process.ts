@@ -7,6 +7,7 @@ import { planRecover, type RecoverPlan } from '../../src/operations/restore/reco
 import { recover } from '../../src/operations/restore/recover/recover.ts';
 import { restore, resumeRestore } from '../../src/operations/restore/restore.ts';
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
+import { State } from '../../src/state/state.ts';
 import { openDependencies } from '../../src/wire.ts';
 
 const [stateDir = '', url = '', stack = '', target = '', archive = '', id = '', killAt = 'Infinity'] =
@@ -41,6 +42,7 @@ const { store, engine: runtime, payloads, vault, files } = deps;
 const ctx = new OperationContext({
   ...deps,
   store: withKillPoint(store),
+  state: new State(withKillPoint(store)),
   engine: withKillPoint(runtime),
   files: withKillPoint(files),
   payloads: payloads && withKillPoint(payloads),

@@ -1,5 +1,6 @@
 // The restore test fixture: a simulated engine with text volumes, a real archive store, an in-memory vault and crash
 // injection.
+
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';
 import type { Scope, Vault } from '../../src/ports/vault.ts';
+import { State } from '../../src/state/state.ts';
 import { CrashError } from './docker/world.ts';
 import { SimEnvironment } from './sim-environment.ts';
 
@@ -99,9 +101,11 @@ export class RestoreWorld {
     const { deps } = this.sim;
     const reads =
       /^(find|mark|list|read|inspectVolume|volumeSizeBytes|diskOf|sweepHelpers|close|info|observe|events|resolve|logs)/;
+    const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
     const opened: Dependencies = {
       ...deps,
-      store: process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name)),
+      store,
+      state: new State(store),
       engine: process.guard('runtime', deps.engine, (name) => !reads.test(name)),
       jobs: process.guard('oneShots', deps.jobs, (name) => /^(start|remove|kill)$/.test(name)),
       payloads: process.guard('payloads', this.payloads(), (name) => !reads.test(name)),

@@ -1,5 +1,6 @@
 // A test environment with a simulated engine, source and clock. The state store and project folders are real files.
 // `crash()` discards the process's memory and reopens the same files, as after kill -9.
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
@@ -11,6 +12,7 @@ import { needsWork, OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
+import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
 import { openSimJobRunner } from './docker/job-runner.ts';
 import { SimWorld } from './docker/world.ts';
@@ -36,6 +38,7 @@ export class SimEnvironment {
   }
 
   #open(): Dependencies {
+    const store = openStore({ directory: this.dir });
     return {
       clock: this.clock,
       plaintextFiles: localPlaintextFiles,
@@ -44,7 +47,8 @@ export class SimEnvironment {
       engine: openSimContainerEngine(this.world),
       jobs: openSimJobRunner(this.world),
       net: { http: () => Promise.reject(new Fault('HOOK_FAILED', 'no network here')), lookup: async () => [] },
-      store: openStore({ directory: this.dir }),
+      store,
+      state: new State(store),
       vault: null,
       payloads: null,
       archives: null,
