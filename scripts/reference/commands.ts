@@ -1,0 +1,58 @@
+// Renders the command reference from the declarations that the parser uses.
+import type { Command, Flag } from '../../src/cli/command.ts';
+import { EXIT } from '../../src/cli/exit-codes.ts';
+import { formatFlag, formatUsage, GLOBAL_FLAGS } from '../../src/cli/help.ts';
+import { HELP_SECTIONS, isInSection } from '../../src/cli/help-sections.ts';
+import { COMMANDS } from '../../src/cli/registry.ts';
+import { code, escapeText, linkToHeading, table } from './markdown.ts';
+
+const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> = {
+  [EXIT.done]: 'done',
+  [EXIT.failed]: 'failed; also an `apply` that skipped an invalid stack and deployed the others',
+  [EXIT.changes]: 'changes are present (`windlass diff`, `windlass plan --detailed-exitcode`)',
+  [EXIT.usage]: 'wrong usage or an invalid file',
+  [EXIT.declined]: 'the confirmation was declined',
+  [EXIT.refused]: 'refused by trust or policy',
+  [EXIT.locked]: 'another process holds the lock',
+};
+
+const OTHER_TITLE = 'More commands';
+
+const findSectionTitle = ({ path }: Command): string => HELP_SECTIONS.find((section) => isInSection(section, path[0] ?? ''))?.title ?? OTHER_TITLE;
+
+export function renderCommands(): string[] {
+  const sections = [...HELP_SECTIONS.map(({ title }) => title), OTHER_TITLE].map((title) => ({
+    title,
+    commands: COMMANDS.filter((command) => findSectionTitle(command) === title),
+  }));
+  return [
+    '# Commands',
+    'Results go to standard output; progress and errors go to standard error. Commands accept `-o json` unless noted.',
+    table(['Task', 'Commands'], sections.map(({ title, commands }) => [title, commands.map(({ path }) => linkToHeading(path.join(' '))).join(', ')])),
+    '## Global flags',
+    renderFlags(GLOBAL_FLAGS),
+    '## Exit codes',
+    table(['Code', 'Meaning'], Object.entries(EXIT_MEANINGS)),
+    ...sections.flatMap(({ title, commands }) => [`## ${title}`, ...commands.flatMap(renderCommand)]),
+  ];
+}
+
+const renderFlags = (flags: Readonly<Record<string, Flag>>): string =>
+  table(['Flag', 'Description'], Object.entries(flags).map(([name, flag]) => [code(formatFlag(name, flag)), flag.help]));
+
+function renderCommand(command: Command): string[] {
+  const { path, summary, details, aliases, outputs, flags = {}, example } = command;
+  const sentences = [
+    `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`,
+    details,
+    aliases && `Alias: ${aliases.map(code).join(', ')}.`,
+    outputs && (outputs.length === 0 ? 'Does not accept `-o`.' : `\`-o\` takes ${outputs.map(code).join(' or ')}.`),
+  ];
+  return [
+    `### ${path.join(' ')}`,
+    code(`windlass ${formatUsage(command)}`),
+    escapeText(sentences.filter(Boolean).join(' ')),
+    renderFlags(flags),
+    `Example: ${code(example)}`,
+  ];
+}

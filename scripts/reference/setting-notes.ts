@@ -1,0 +1,168 @@
+// Explains the keys whose schema describes only the form of the value, as validation errors need it to.
+import type { Kind } from '../../src/core/spec/kinds/registry.ts';
+
+/** By key: its description, or its description and a default that the schema does not declare. */
+export type Notes = Readonly<Record<string, string | readonly [description: string, fallback: string]>>;
+
+const UNSUPPORTED = 'not supported by this version; ignored with a warning';
+const FREE_TEXT = 'free text';
+const HOOKS = 'a map of [phases](#hook-actions) to lists of actions';
+const NODE = 'the target node; only `local` is supported';
+
+const under = (parent: string, notes: Notes): Notes => Object.fromEntries(Object.entries(notes).map(([key, note]) => [`${parent}.${key}`, note]));
+
+const WINDOW: Notes = {
+  allow: 'when the window opens',
+  duration: 'how long it stays open',
+  timezone: ['a time zone such as Europe/Berlin', 'UTC'],
+};
+
+const STACK_SETTINGS: Notes = {
+  node: [NODE, 'local'],
+  runtime: 'only `compose` is supported',
+  drift: 'whether the controller repairs, reports or ignores drift',
+  onFailure: 'whether a failed deploy stays in place or is rolled back',
+  timeout: 'the time limit of a deploy; overrides `reconcile.timeout`',
+  ...under('windows[]', WINDOW),
+};
+
+const BACKUP: Notes = {
+  schedule: 'when the controller makes a backup',
+  'drill.schedule': 'when the controller runs a drill',
+  'keep.last': 'the number of most recent archives to keep',
+  'keep.daily': 'the number of days for which one archive each is kept',
+  'keep.weekly': 'the same for weeks',
+  'keep.monthly': 'the same for months',
+};
+
+const REQUEST: Notes = {
+  notBefore: 'the earliest time to run, in UTC, such as 2026-12-01T00:00:00Z',
+  expires: 'when the request expires, in UTC',
+};
+
+/** The keys whose children get no rows, because their note covers them. */
+export const COLLAPSED_KEYS: readonly string[] = ['api', 'notify', 'hooks', 'archives.replicas'];
+
+export const ACTION_NOTES: Notes = {
+  sleep: 'how long to wait',
+  'exec.user': 'the user that runs the command',
+  'backup.reason': 'the reason for the backup',
+  'if.equals': 'matches this value',
+  'if.not_equals': 'matches any other value',
+  'if.in': 'matches any of these values',
+  'if.empty': 'whether the value must be empty',
+  // biome-ignore lint/suspicious/noThenProperty: it is the name of a key in the document
+  then: 'the actions to run if the condition matches; required with `if`',
+  else: 'the actions to run otherwise',
+};
+
+export const ACTION_OPTION_NOTES: Notes = {
+  timeout: ["the time limit; a job's own timeout replaces the default", '5m'],
+  on_failure: 'whether a failure ends the phase',
+};
+
+export const NOTES: Readonly<Record<Kind, Notes>> = {
+  Controller: {
+    state: 'the state directory; default: `/var/lib/windlass` for root, otherwise `~/.local/state/windlass`',
+    overlay: 'a directory of untracked files and data, laid out like the repository; `none` stops using one',
+    sources: 'the repository to watch; entries after the first are ignored with a warning',
+    ...under('sources[]', {
+      name: ['the name of the source', 'main'],
+      poll: ['how often to fetch', '60s'],
+      username: 'the user for HTTP authentication',
+      passwordFile: 'a file with the HTTP password or token, read at each fetch',
+      sshKeyFile: 'the private SSH key',
+      knownHostsFile: 'the known SSH host keys',
+      caFile: 'the CA certificates for HTTPS',
+    }),
+    ...under('trust', {
+      deploy: 'which commits must be signed: none, the tip, or all new ones',
+      allowedSignersFile: 'an SSH allowed signers file of trusted keys',
+      keyringFile: 'an OpenPGP keyring of trusted keys',
+      revokedFile: 'a file of revoked keys; changes take effect immediately',
+      clockSkew: ["how far a signer's clock may differ from the controller's", '5m'],
+      maxLifetime: ['the longest validity of a request or approval', '30d'],
+      'anchor.policy': 'the SHA-256 of the anchored policy file',
+      'anchor.environment': 'the environment that requests and approvals must name',
+    }),
+    nodes: 'the Docker engines; all but `local` are ignored with a warning',
+    ...under('nodes.*', {
+      host: 'the address of the engine, such as `unix:///var/run/docker.sock`',
+      id: 'the value of `ref+node://id`',
+      ip: 'the value of `ref+node://ip`',
+      meshIp: 'the value of `ref+node://mesh-ip`',
+      internalIp: 'the value of `ref+node://internal-ip`',
+      hostname: 'the value of `ref+node://hostname`',
+      tlsDirectory: 'the directory with `ca.pem`, `cert.pem` and `key.pem` for TLS',
+    }),
+    ...under('reconcile', {
+      interval: ['how often to resync all stacks', '5m'],
+      timeout: ['the time limit of a deploy', '10m'],
+      settle: ['how long a stack must stay healthy for a deploy to succeed', '10s'],
+      windows: 'the deploy windows of stacks that declare none',
+      ...under('windows[]', WINDOW),
+    }),
+    ...under('vault', {
+      kind: 'where secrets are stored; `sops` is ignored with a warning, since `ref+sops` works with either other kind',
+      identityFile: 'the age key; default: `age.key` in the state directory',
+      address: 'the URL of the OpenBao or Vault server',
+      mount: ['the KV v2 mount', 'secret'],
+      tokenFile: 'a file with the token for the server',
+    }),
+    'secrets.directory': 'the directory that `ref+file` reads from',
+    ...under('archives', {
+      kind: 'the type of the store',
+      directory: 'the folder of a `dir` store; default: `archives` in the state directory',
+      caFile: 'the CA certificates of the S3 server',
+      credentialsFile: 'a file that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+      accessKey: 'a secret reference (`ref+file`, `ref+env` or `ref+vault`) to the S3 access key',
+      secretKey: 'a secret reference to the S3 secret key',
+      sshKeyFile: 'the private key for SFTP',
+      passphrase: 'a secret reference to the passphrase of that key',
+      password: 'a secret reference to the SFTP password',
+      knownHostsFile: 'the known host keys for SFTP',
+      replicas: 'other stores that get a copy of each archive; each takes a `name` and the keys from `kind` to `hostKey`',
+      recipients: 'age recipients that can decrypt the secrets in an archive',
+      'restic.passwordFile': 'a file with the password of the repository',
+    }),
+    api: UNSUPPORTED,
+    notify: UNSUPPORTED,
+  },
+  Fleet: { name: 'the name of the fleet', description: FREE_TEXT, ...under('defaults', STACK_SETTINGS) },
+  Stack: {
+    name: 'the name of the stack',
+    description: FREE_TEXT,
+    app: 'the app to instantiate; omit it for a plain Compose project',
+    group: 'the group that the stack belongs to',
+    hooks: HOOKS,
+    ...STACK_SETTINGS,
+    ...under('backup', BACKUP),
+  },
+  App: {
+    name: 'must match the name of the folder',
+    description: FREE_TEXT,
+    hooks: HOOKS,
+    ...under('vars.*', { required: 'whether a stack must set the variable', description: FREE_TEXT, minimum: 'the lowest allowed value', maximum: 'the highest allowed value' }),
+    ...under('plugs.*', { interface: 'the interface that the provider must offer', optional: 'whether the plug may stay unconnected', description: FREE_TEXT }),
+  },
+  Job: {
+    name: 'must match the name of the file',
+    description: FREE_TEXT,
+    service: 'the service whose image, environment, networks and volumes the job uses',
+    working_dir: 'the working directory in the container',
+    timeout: 'the time limit',
+    retries: 'the number of retries after a failure',
+    ttl: 'how long a finished container is kept',
+  },
+  Backup: { description: FREE_TEXT, ...BACKUP },
+  Policy: under('rules[]', {
+    operation: 'the operation that the rule covers',
+    maxLifetime: 'the longest validity of a request or approval',
+    minDelay: 'the shortest wait before a request may run',
+  }),
+  Restore: { stack: 'the archived stack', target: 'another name to restore it under', ...REQUEST },
+  Recover: REQUEST,
+  Clone: { stack: 'the stack to copy', target: 'the name of the copy', node: NODE, ...REQUEST },
+  Move: { stack: 'the stack to move', target: 'its new name', node: NODE, ...REQUEST },
+  Purge: { stack: 'the stack that owns the volumes', ...REQUEST },
+};
