@@ -53,7 +53,7 @@ import { listRequestStacks } from '../operations/reconcile/request-stacks.ts';
 import { getIdleOutcome, readHealTimes, updateStackStatus } from '../operations/reconcile/update-status.ts';
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
-import { listUnfinishedRestores, type RestoreRecord } from '../operations/restore/restore-record.ts';
+import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
 import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import {
   acceptedKey,
@@ -64,11 +64,12 @@ import {
 } from '../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { checkRevisionSignatures, getRevisionVerification } from '../operations/source/verify-revision.ts';
+import { ReconcileTriggers } from '../state/reconcile-triggers.ts';
+import type { RestoreRecord } from '../state/records/restore.ts';
 import { BACKUP_CHECK_MS, BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
-import { ReconcileTriggers } from './reconcile-triggers.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { watchEngine } from './watch/engine.ts';
 import { poll } from './watch/poll.ts';

@@ -5,6 +5,7 @@ import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../core/state/applied.ts';
+import type { RollbackRecord } from '../state/records/rollback.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
 import { computeHooksDigest } from './hooks/hooks-digest.ts';
@@ -18,15 +19,6 @@ import { Resolver } from './resolve/resolver.ts';
 import { withSecretRedirects } from './restore/first-boot-secrets.ts';
 import { EngineObserver } from './runtime/engine-observer.ts';
 import { FleetReader, type FleetSnapshot } from './source/fleet-reader.ts';
-
-export interface RollbackRecord {
-  /** The digest of the desired state that was rolled back. */
-  readonly digest: string;
-  readonly revision: string;
-  /** The revision that runs instead. */
-  readonly instead: string;
-  readonly reason: string;
-}
 
 export const rollbackKey = (stack: string): string => `refused/${stack}`;
 

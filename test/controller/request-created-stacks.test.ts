@@ -5,7 +5,6 @@ import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { App } from '../../src/app/app.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
-import { getSyntheticCommit } from '../../src/operations/archive/synthetic-commit.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
@@ -14,12 +13,13 @@ import { holdUnrestoredStacks } from '../../src/operations/requests/pending-rest
 import { planPurge, purge } from '../../src/operations/requests/purge.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
-import { getGeneration } from '../../src/operations/restore/data-generations.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
 import type { Store } from '../../src/ports/store.ts';
+import { getGeneration } from '../../src/state/data-generations.ts';
 import { State } from '../../src/state/state.ts';
+import { getSyntheticCommit } from '../../src/state/synthetic-commits.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
 
 const COMPOSE =

@@ -3,10 +3,11 @@
 
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
-import { planRecover, type RecoverPlan } from '../../src/operations/restore/recover/plan-recover.ts';
+import { planRecover } from '../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../src/operations/restore/recover/recover.ts';
 import { restore, resumeRestore } from '../../src/operations/restore/restore.ts';
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
+import type { RecoverPlan } from '../../src/state/records/recover.ts';
 import { State } from '../../src/state/state.ts';
 import { openDependencies } from '../../src/wire.ts';
 

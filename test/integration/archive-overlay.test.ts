@@ -7,10 +7,10 @@ import { listManifestBlobs } from '../../src/core/archive/manifest.ts';
 import { readArchive, readArchiveBlob } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
-import { listRetainedData } from '../../src/operations/restore/data-generations.ts';
 import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
+import { listRetainedData } from '../../src/state/data-generations.ts';
 import { type DependencyOptions, type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 

@@ -6,11 +6,11 @@ import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
-import { listRetainedData } from '../../src/operations/restore/data-generations.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
-import type { RestoreRequest } from '../../src/operations/restore/plan/restore-plan.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
+import { listRetainedData } from '../../src/state/data-generations.ts';
+import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 

@@ -2,9 +2,9 @@
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { backup } from '../../operations/backup/backup.ts';
 import { backupGroup, type GroupBackupResult } from '../../operations/backup/backup-group.ts';
-import type { BackupResult } from '../../operations/backup/backup-record.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
+import type { BackupResult } from '../../state/records/backup.ts';
 import { requireStack } from '../stacks/lookup.ts';
 
 /** Creates an archive of a deployed stack. */

@@ -1,7 +1,7 @@
 // Tests that an archive can be restored.
 import type { OperationContext } from '../../operations/context.ts';
 import { drill } from '../../operations/restore/drill/drill.ts';
-import type { LastDrill } from '../../operations/restore/drill/drill-record.ts';
+import type { LastDrill } from '../../state/records/drill.ts';
 
 /** Rehearses a restore of the newest archive of a stack. */
 export function drillStack(

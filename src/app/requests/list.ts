@@ -10,8 +10,8 @@ import {
   readReceiptSignatures,
 } from '../../operations/requests/read-receipt.ts';
 import { listRequestProgress, type RequestProgressItem } from '../../operations/requests/request-progress.ts';
-import type { Discard } from '../../operations/restore/plan/discards.ts';
 import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
+import type { Discard } from '../../state/records/discards.ts';
 import { loadTrust } from '../trust/status.ts';
 
 export interface RequestView {

@@ -6,8 +6,8 @@ import { REQUEST_INTENT_PREFIX } from '../../operations/archive/catalog.ts';
 import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isLocked } from '../../operations/leases.ts';
-import type { RequestOperation } from '../../operations/requests/request-operation.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
 
 /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
 export function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {

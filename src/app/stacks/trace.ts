@@ -1,7 +1,7 @@
 // Traces containers to the commit that deployed them.
 import { Fault } from '../../core/fault.ts';
-import { getSyntheticCommit } from '../../operations/archive/synthetic-commit.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { getSyntheticCommit } from '../../state/synthetic-commits.ts';
 
 export interface ContainerTrace {
   readonly container: string;

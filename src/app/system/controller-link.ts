@@ -1,7 +1,8 @@
 // Finds and signals the controller that runs on the same state directory.
-import { ReconcileTriggers } from '../../controller/reconcile-triggers.ts';
+
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { ReconcileTriggers } from '../../state/reconcile-triggers.ts';
 
 /** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
 const HEARTBEAT_TIMEOUT_MS = 15_000;

@@ -6,17 +6,11 @@ import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
+import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
+import { computeBlobOid, computeSyntheticId, getSyntheticCommit, sha1 } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
-import {
-  computeBlobOid,
-  computeSyntheticId,
-  getSyntheticCommit,
-  type SyntheticCommit,
-  type SyntheticFile,
-  sha1,
-} from './synthetic-commit.ts';
 
 export class ArchiveSource implements Source {
   readonly #upstream: Source;

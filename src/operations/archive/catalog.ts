@@ -5,17 +5,18 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
-import { GROUP_BACKUP_EXPIRY_MS, GROUP_BACKUP_PREFIX, type GroupBackupProgress } from '../backup/backup-group.ts';
-import { backupDurationKey, formatBackupRunMessage, type LastBackup, lastBackupKey } from '../backup/backup-record.ts';
+import type { GroupBackupProgress, LastBackup } from '../../state/records/backup.ts';
+import type { CloneRecord } from '../../state/records/clone.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
+import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
+import { GROUP_BACKUP_EXPIRY_MS, GROUP_BACKUP_PREFIX } from '../backup/backup-group.ts';
+import { backupDurationKey, formatBackupRunMessage, lastBackupKey } from '../backup/backup-record.ts';
 import { getBackupSettings } from '../backup/backup-settings.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { RequestOperation } from '../requests/request-operation.ts';
-import type { CloneRecord } from '../restore/clone/clone-record.ts';
 import { lastVerifiedKey, listActiveDrills } from '../restore/drill/drill-record.ts';
 import { listUnfinishedRestores, restorePin } from '../restore/restore-record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
-import type { SyntheticCommit } from './synthetic-commit.ts';
 import {
   clearVerification,
   damagedKey,

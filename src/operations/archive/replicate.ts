@@ -4,20 +4,10 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { FailingReplica } from '../../state/records/backup.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
 import { damagedKey } from './verification-records.ts';
-
-/** Tracks consecutive replication failures. */
-export interface FailingReplica {
-  readonly failures: number;
-  readonly sinceMs: number;
-  /** The earliest time of the next retry. */
-  readonly nextMs: number;
-  readonly code: string;
-  /** The last error message, with secrets redacted. */
-  readonly message: string;
-}
 
 export interface ReplicaStatus {
   readonly name: string;

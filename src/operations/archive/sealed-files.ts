@@ -2,12 +2,12 @@
 import { join } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { leavesRepository } from '../overlay/paths.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../resolve/paths.ts';
 import { sealContent } from './sealed-content.ts';
-import type { SyntheticCommit } from './synthetic-commit.ts';
 
 export interface SealedFile {
   /** The file's repository path in a restored stack. */

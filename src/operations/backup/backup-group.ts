@@ -1,9 +1,9 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
+import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { backup } from './backup.ts';
-import type { BackupResult } from './backup-record.ts';
 
 export interface GroupBackupResult {
   readonly archive: string;
@@ -16,11 +16,6 @@ export interface GroupBackupResult {
  */
 export const GROUP_BACKUP_PREFIX = 'grouping/';
 export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;
-export interface GroupBackupProgress {
-  readonly group: string;
-  readonly sinceMs: number;
-  readonly archives: readonly string[];
-}
 
 /**
  * Throws NOT_FOUND if the group is unknown or a member is not deployed. A failure keeps the finished member archives.

@@ -1,18 +1,5 @@
 // The stored results of backups.
 
-export interface BackupResult {
-  /** The archive ID. */
-  readonly archive: string;
-  readonly sizeBytes: number;
-  readonly payloads: number;
-}
-
-/** The latest successful backup of a stack, stored under `lastBackupKey`. */
-export interface LastBackup extends BackupResult {
-  readonly atMs: number;
-  readonly durationMs: number;
-}
-
 /** The state key for the duration of a backup in milliseconds. */
 export const backupDurationKey = (archive: string): string => `archive-took/${archive}`;
 

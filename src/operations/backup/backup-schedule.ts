@@ -2,23 +2,13 @@
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
+import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import { getLastDrillTime, getLastVerifyTime } from '../archive/verification-records.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { type LastBackup, lastBackupKey } from './backup-record.ts';
+import { lastBackupKey } from './backup-record.ts';
 import { getBackupSettings } from './backup-settings.ts';
-
-/** Tracks consecutive failures of a scheduled backup. */
-export interface FailingBackup {
-  readonly failures: number;
-  readonly sinceMs: number;
-  /** The earliest time of the next retry. */
-  readonly nextMs: number;
-  readonly code: string;
-  /** The last error message, with secrets redacted. */
-  readonly message: string;
-}
 
 export interface BackupStatus {
   /** The cron expression in UTC, or null if no controller has recorded a schedule. */
@@ -31,17 +21,10 @@ export interface BackupStatus {
 const failingKey = (stack: string): string => `backup-failing/${stack}`;
 const scheduleKey = (stack: string): string => `backup-schedule/${stack}`;
 
-/** The schedule that a controller last read from git. */
-interface StoredSchedule {
-  readonly schedule: string;
-  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
-  readonly sinceMs: number;
-}
-
 const getLastBackup = ({ store }: Dependencies, stack: string): LastBackup | null =>
   (store.value(lastBackupKey(stack)) as LastBackup | undefined) ?? null;
-const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredSchedule | null =>
-  (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
+const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredBackupSchedule | null =>
+  (store.value(scheduleKey(stack)) as StoredBackupSchedule | undefined) ?? null;
 const getFailures = ({ store }: Dependencies, stack: string): FailingBackup | null =>
   (store.value(failingKey(stack)) as FailingBackup | undefined) ?? null;
 

@@ -10,6 +10,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
+import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { findSealedIn, sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -19,13 +20,7 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { acquireLeases } from '../leases.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
-import {
-  type BackupResult,
-  backupDurationKey,
-  formatBackupRunMessage,
-  type LastBackup,
-  lastBackupKey,
-} from './backup-record.ts';
+import { backupDurationKey, formatBackupRunMessage, lastBackupKey } from './backup-record.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';

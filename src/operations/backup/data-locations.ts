@@ -15,10 +15,10 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getProjectDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolver.ts';
-import { stripGenerationPrefix } from '../restore/data-generations.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
 

@@ -2,24 +2,10 @@
 // crash.
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
+import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 
-interface QuiescedContainer {
-  readonly id: string;
-  readonly how: 'stop' | 'pause';
-  /** Absent if a backup quiesced the container. */
-  readonly by?: 'restart';
-}
-
 const quiescedKey = (stack: string): string => `quiesced/${stack}`;
-/** Identifies the move that stopped a stack. Only that move may restart it. */
-interface MoveMarker {
-  readonly move: string;
-  /**
-   * The start time of each container when the stack was stopped, by container ID. Empty if Docker did not report it.
-   */
-  readonly starts: Readonly<Record<string, string>>;
-}
 
 const movingKey = (stack: string): string => `moving/${stack}`;
 

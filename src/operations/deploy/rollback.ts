@@ -3,7 +3,8 @@
 import { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
-import { type OperationContext, type RollbackRecord, rollbackKey } from '../context.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
+import { type OperationContext, rollbackKey } from '../context.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';

@@ -3,9 +3,9 @@ import { flattenActions } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { describeChangedCount, type HookState, runKey } from '../../core/hook/run-state.ts';
 import type { HookRecord } from '../../core/status/event.ts';
-import { createHookJournal } from '../../hooks/journal.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
+import { createHookJournal } from '../../state/hook-journal.ts';
 import type { OperationContext } from '../context.ts';
 
 /** Summarizes a run, listing only the actions that started. */

@@ -1,7 +1,7 @@
 // Finds the stacks that an interrupted hook, backup or restart left unfinished or scaled down.
 import { Fault } from '../../core/fault.ts';
-import { createHookJournal } from '../../hooks/journal.ts';
 import { toHookResult } from '../../hooks/result.ts';
+import { createHookJournal } from '../../state/hook-journal.ts';
 import { getQuiesceCause, listQuiescedStacks } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { isLocked } from '../leases.ts';

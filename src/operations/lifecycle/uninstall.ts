@@ -7,6 +7,7 @@ import { asFault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
+import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackUninstallPhases } from '../hooks/completed-phases.ts';
@@ -17,12 +18,6 @@ import { acquireLeases } from '../leases.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { clearInstalling } from './inventory.ts';
-
-export interface OrphanedVolume {
-  readonly volume: string;
-  readonly stack: string;
-  readonly sinceMs: number;
-}
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(

@@ -5,15 +5,10 @@ import { findWritableTargets, isWithin, listServiceMounts } from '../../core/sta
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
+import type { WritableFiles } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
-
-interface WritableFiles {
-  /** The desired digest for which the project folder was last prepared. */
-  readonly digest: string;
-  readonly paths: readonly string[];
-}
 
 export interface ServiceFile extends ChangedFile {
   readonly hostPath: string;

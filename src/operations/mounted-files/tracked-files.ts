@@ -6,10 +6,10 @@ import { isWithin } from '../../core/state/bind-mounts.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import type { Store } from '../../ports/store.ts';
+import { addGenerationCopies, getGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
 import { filesToWrite, getTreeDir } from '../resolve/paths.ts';
-import { addGenerationCopies, getGeneration } from '../restore/data-generations.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 

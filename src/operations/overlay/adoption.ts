@@ -5,10 +5,10 @@ import { Fault } from '../../core/fault.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { addGenerationCopies, getGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
-import { addGenerationCopies, getGeneration } from '../restore/data-generations.ts';
 import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 

@@ -3,13 +3,8 @@ import { join } from 'node:path';
 import type { Desired } from '../../core/state/desired.ts';
 import type { MountSourceInfo } from '../../ports/host-files.ts';
 import type { Store } from '../../ports/store.ts';
+import type { Pin } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
-
-export interface Pin {
-  /** The absolute path of the mount source. */
-  readonly location: string;
-  readonly inode: string;
-}
 
 const pinsKey = (stack: string): string => `overlay-pins/${stack}`;
 

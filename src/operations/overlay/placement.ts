@@ -3,10 +3,11 @@ import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Pin } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
-import { type Pin, readPins, wasReplacedByEmptyDirectory } from './pins.ts';
+import { readPins, wasReplacedByEmptyDirectory } from './pins.ts';
 
 export interface RelativeMount {
   /** Relative to the repository root. */

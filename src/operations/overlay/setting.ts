@@ -1,8 +1,9 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
 import { Fault } from '../../core/fault.ts';
 import type { Store } from '../../ports/store.ts';
+import type { Pin } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type Pin, wasReplacedByEmptyDirectory } from './pins.ts';
+import { wasReplacedByEmptyDirectory } from './pins.ts';
 
 const OVERLAY_KEY = 'overlay';
 

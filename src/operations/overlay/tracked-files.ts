@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
+import type { OverlayRecord } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
@@ -11,12 +12,6 @@ import { findLocalData, hasBlob } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { arePinned, pinMounts } from './pins.ts';
 import { rememberOverlay } from './setting.ts';
-
-interface OverlayRecord {
-  readonly written: Written;
-  /** Files that were in use before git tracked them. Reverting that commit must not delete them. */
-  readonly preexisting: readonly string[];
-}
 
 export class OverlayRoot {
   readonly #deps: Dependencies;

@@ -1,8 +1,9 @@
 // Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listUnfinishedRestores, type RestoreRecord } from '../restore/restore-record.ts';
+import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { acceptedKey } from '../source/accept-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { isUnexpired, selectActiveHold } from './active-holds.ts';

@@ -15,6 +15,7 @@ import {
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { assessHealth } from '../../core/status/health.ts';
+import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
@@ -23,7 +24,6 @@ import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, withoutOmittedFiles } from '../resolve/paths.ts';
 import type { Resolved, Resolver } from '../resolve/resolver.ts';
-import { rediscoverGeneration } from '../restore/data-generations.ts';
 import { findForbiddenChange } from '../runtime/converge.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';

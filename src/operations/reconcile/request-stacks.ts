@@ -3,9 +3,9 @@
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Store } from '../../ports/store.ts';
-import { deleteSyntheticCommits, getSyntheticCommit, releaseRestorePins } from '../archive/synthetic-commit.ts';
+import { clearGenerationVolumes } from '../../state/data-generations.ts';
+import { deleteSyntheticCommits, getSyntheticCommit, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { clearInstalling, listUndeclared } from '../lifecycle/inventory.ts';
-import { clearGenerationVolumes } from '../restore/data-generations.ts';
 
 /**
  * Deletes the records of an uninstalled stack, including its synthetic commit. Unless `isDataRemoved` is set, the names

@@ -5,11 +5,11 @@ import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import { getGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { checkAdoption } from '../overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
 import { getTreeDir } from '../resolve/paths.ts';
-import { getGeneration } from '../restore/data-generations.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
 const MAX_FILES_SHOWN = 5;

@@ -5,6 +5,7 @@ import { advanceRequest } from '../../core/request/transitions.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Receipt } from '../../ports/ledger.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { OperationContext } from '../context.ts';
 import { acquireLeases } from '../leases.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
@@ -22,7 +23,6 @@ import {
   listOperationStacks,
   listRestoreTargets,
   planRequestOperation,
-  type RequestOperation,
 } from './request-operation.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
 

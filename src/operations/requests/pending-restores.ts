@@ -3,11 +3,12 @@
 import { asFault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { NO_PENDING_RESTORES, type PendingRestores } from '../reconcile/current-hold.ts';
 import { createUnrestoredHold } from '../reconcile/request-holds.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
-import { listRestoreTargets, type RequestOperation } from './request-operation.ts';
+import { listRestoreTargets } from './request-operation.ts';
 
 /** This key stores a request's plan from just before its claim until it finishes. */
 export const intentKey = (id: string): string => `request-intent/${id}`;

@@ -4,19 +4,15 @@ import type { Purge } from '../../core/spec/kinds/request.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Observed, ObservedVolume } from '../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
+import { clearGenerationVolumes, deleteRetainedRecord } from '../../state/data-generations.ts';
+import type { PurgePlan } from '../../state/records/request-intent.ts';
 import { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listInventory, listUndeclared } from '../lifecycle/inventory.ts';
 import { listOrphanedVolumes } from '../lifecycle/uninstall.ts';
 import { deleteRequestStack, isCreatedByRequest } from '../reconcile/request-stacks.ts';
-import { clearGenerationVolumes, deleteRetainedRecord } from '../restore/data-generations.ts';
 import { EngineObserver } from '../runtime/engine-observer.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-
-export interface PurgePlan {
-  readonly stack: string;
-  readonly volumes: readonly { readonly name: string; readonly createdAt: string }[];
-}
 
 export const purgeDigest = (plan: PurgePlan): string =>
   sha256(canonicalJson({ operation: 'purge', stack: plan.stack, volumes: plan.volumes }));

@@ -1,10 +1,11 @@
 // Reports the live data that a request would replace or delete, so that approvers can see what is at stake.
 import { Fault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
+import type { Discard, DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type Discard, listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
+import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
 import { resolvePurgeVolumes } from './purge.ts';
 
 /**
@@ -41,14 +42,6 @@ export async function listRequestDiscards(
     if (request.stacks.includes(stack))
       discards.push(...(await measureReplaced(archive, request.rename?.[stack] ?? stack)));
   return discards;
-}
-
-/** Stored as `discards/<id>`, with the same retention as other request records. */
-interface DiscardsRecord {
-  readonly id: string;
-  readonly discards: readonly Discard[];
-  /** When the request was claimed. */
-  readonly endedAtMs: number;
 }
 
 const discardsKey = (id: string): string => `discards/${id}`;

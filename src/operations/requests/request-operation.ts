@@ -1,30 +1,18 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { getCloneRecord } from '../restore/clone/clone-record.ts';
-import { type ClonePlan, computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
+import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
 import { computeRestoreDigest, planRestore } from '../restore/plan/plan-restore.ts';
-import type { RestorePlan } from '../restore/plan/restore-plan.ts';
-import {
-  computeRecoverDigest,
-  listRecoverSteps,
-  planRecover,
-  type RecoverPlan,
-} from '../restore/recover/plan-recover.ts';
+import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
 import { getRecoverRecord, recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { getRestoreRecord } from '../restore/restore-record.ts';
-import { type PurgePlan, planPurge, purge, purgeDigest } from './purge.ts';
-
-/** The plan is stored before the first change, for crash recovery. It must be plain JSON without secrets. */
-export type RequestOperation =
-  | { readonly operation: 'purge'; readonly plan: PurgePlan }
-  | { readonly operation: 'restore'; readonly plan: RestorePlan }
-  | { readonly operation: 'recover'; readonly plan: RecoverPlan }
-  | { readonly operation: 'clone' | 'move'; readonly plan: ClonePlan };
+import { planPurge, purge, purgeDigest } from './purge.ts';
 
 export type RequestPlanResult =
   | { readonly kind: 'plan'; readonly work: RequestOperation }

@@ -1,9 +1,10 @@
 // Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
 
+import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getCloneRecord } from '../restore/clone/clone-record.ts';
 import { getRecoverRecord } from '../restore/recover/recover.ts';
-import { getRestoreRecord, type RestoreRecord } from '../restore/restore-record.ts';
+import { getRestoreRecord } from '../restore/restore-record.ts';
 
 export interface RequestProgressItem {
   readonly item: string;

@@ -3,33 +3,22 @@
 import { createHash } from 'node:crypto';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
-import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import type { ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
 import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
 import { stageInputs } from './inputs/stage-inputs.ts';
 import { getProjectDir } from './paths.ts';
-import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
-import { fingerprintSecrets, type SecretFingerprints } from './secrets.ts';
+import { Resolution, type ResolveRequest } from './resolution.ts';
+import { fingerprintSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
 const RESOLVE_VERSION = 8;
 const MAX_MODELS = 16;
 
-/** Stored as JSON beside `Desired`. It holds no secret value. */
-interface Metadata {
-  readonly inputDigest: string;
-  readonly planDigest: string;
-  readonly secrets: readonly SecretRef[];
-  readonly marks: SecretFingerprints;
-  readonly fingerprints: Readonly<Record<string, string | null>>;
-  readonly hostFiles: readonly HostFile[];
-  readonly diagnostics: readonly Diagnostic[];
-}
-
-export interface ResolveResult extends Metadata {
+export interface ResolveResult extends ResolveMetadata {
   readonly desired: Desired;
   readonly unminted: readonly SecretRef[];
 }
@@ -38,7 +27,8 @@ const metadataKey = (stack: string): string => `secrets/${stack}`;
 
 /** Whether the stack used a secret from the vault when it was last resolved. */
 export const usesVaultSecrets = ({ store }: Pick<Dependencies, 'store'>, stack: string): boolean =>
-  (store.value(metadataKey(stack)) as Metadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ?? false;
+  (store.value(metadataKey(stack)) as ResolveMetadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ??
+  false;
 
 export class ResolveCache {
   readonly #deps: Dependencies;
@@ -86,7 +76,7 @@ export class ResolveCache {
     if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
     const { store } = this.#deps;
     const desired = store.resolved(name);
-    const metadata = store.value(metadataKey(name)) as Metadata | undefined;
+    const metadata = store.value(metadataKey(name)) as ResolveMetadata | undefined;
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;

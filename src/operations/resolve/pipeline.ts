@@ -11,14 +11,15 @@ import { findSecretValues, isSecretValue } from '../../core/render/secrets/secre
 import { substituteSecrets } from '../../core/render/secrets/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
+import { addGenerationCopies } from '../../state/data-generations.ts';
+import type { SecretFingerprints } from '../../state/records/resolve.ts';
 import { requireOverlay } from '../overlay/setting.ts';
-import { addGenerationCopies } from '../restore/data-generations.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
 import { type Declaration, renderDeclaration } from './declaration.ts';
 import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
-import { fingerprintSecrets, type OpenedSecrets, openSecrets, type SecretFingerprints } from './secrets.ts';
+import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
 
 type Variables = Readonly<Record<string, string>>;
 

@@ -6,21 +6,13 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { HostFileStat } from '../../ports/host-files.ts';
+import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { UNREADABLE } from './host-watch.ts';
 import { TrackedFiles } from './inputs/tracked-files.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
 import { getTreeDir } from './paths.ts';
-
-/** A file outside git that a stack needs. */
-export interface HostFile {
-  /** The absolute path on the host. */
-  readonly path: string;
-  /** The path that it stands in for; null if the project names it by its absolute path. */
-  readonly repositoryPath: string | null;
-  readonly kind: 'env' | 'compose' | 'secret' | 'config';
-}
 
 export interface ResolveRequest {
   readonly stack: LoadedStack;

@@ -6,15 +6,16 @@ import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import { getGeneration } from '../../state/data-generations.ts';
+import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getGeneration } from '../restore/data-generations.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
 import { assertLocalCompose } from './declaration.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { runPipeline } from './pipeline.ts';
-import { type HostFile, Resolution, type ResolveRequest } from './resolution.ts';
+import { Resolution, type ResolveRequest } from './resolution.ts';
 
 /** More parallel runs of `docker compose config` gain nothing on two cores. */
 const MAX_PARALLEL_RESOLVES = 2;

@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
+import type { SecretFingerprints } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export interface OpenedSecrets {
@@ -12,12 +13,6 @@ export interface OpenedSecrets {
   readonly values: ReadonlyMap<string, string>;
   readonly unminted: readonly SecretRef[];
 }
-
-/**
- * For each reference, a fingerprint that identifies the value without revealing it. Null if it has not been generated
- * yet.
- */
-export type SecretFingerprints = Readonly<Record<string, string | null>>;
 
 type SecretBackends = Pick<Dependencies, 'vault' | 'providers'>;
 

@@ -3,24 +3,20 @@
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
+import { putGeneration } from '../../state/data-generations.ts';
+import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
+import { computeSyntheticId, createSyntheticFile, putSyntheticCommit } from '../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed } from '../archive/sealed-files.ts';
-import {
-  computeSyntheticId,
-  createSyntheticFile,
-  putSyntheticCommit,
-  type SyntheticCommit,
-} from '../archive/synthetic-commit.ts';
 import type { OperationContext } from '../context.ts';
 import { clearHookRun } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
-import { putGeneration } from './data-generations.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { setSecretRedirect } from './first-boot-secrets.ts';
-import type { RestorePlan } from './plan/restore-plan.ts';
 
 export interface BootOptions {
   readonly signal: AbortSignal;

@@ -3,14 +3,17 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type { Store } from '../../ports/store.ts';
-import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
-import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
+import { mergeGenerations, putGeneration, putRetainedData } from '../../state/data-generations.ts';
+import type { RestorePhase, RestoreRecord } from '../../state/records/restore.ts';
+import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import {
   computeSyntheticId,
   deleteSyntheticCommits,
   putSyntheticCommit,
   releaseRestorePins,
-} from '../archive/synthetic-commit.ts';
+} from '../../state/synthetic-commits.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
 import { needsWork, type OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -23,17 +26,13 @@ import { updateStackStatus } from '../reconcile/update-status.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
-import { mergeGenerations, putGeneration, putRetainedData } from './data-generations.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { isInOverlay } from './plan/discards.ts';
-import type { RestorePlan } from './plan/restore-plan.ts';
 import {
   createRestoreRecord,
   getRestoreRecord,
   listUnfinishedRestores,
-  type RestorePhase,
-  type RestoreRecord,
   restoreKey,
   restorePin,
 } from './restore-record.ts';

@@ -1,15 +1,15 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Store } from '../../ports/store.ts';
-import type { OperationContext } from '../context.ts';
 import {
   deleteRetainedRecord,
   GENERATION_FOLDER,
   getGeneration,
   listRetainedData,
   NO_GENERATION,
-  type RetainedData,
-} from './data-generations.ts';
+} from '../../state/data-generations.ts';
+import type { RetainedData } from '../../state/records/volume.ts';
+import type { OperationContext } from '../context.ts';
 
 /** How long the data that a restore replaced is kept. */
 export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;

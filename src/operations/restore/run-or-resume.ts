@@ -1,7 +1,7 @@
 // Runs a restore as one resumable step of a larger operation.
 import { Fault } from '../../core/fault.ts';
+import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
-import type { RestorePlan } from './plan/restore-plan.ts';
 import { type RestoreOptions, restore, resumeRestore } from './restore.ts';
 import { getRestoreRecord } from './restore-record.ts';
 

@@ -4,17 +4,15 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { DecryptedFile, Desired } from '../../core/state/desired.ts';
+import type { DecryptedFiles } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export const MAX_ENCRYPTED_BYTES = 8 * 1024 * 1024;
 
-/** By plaintext path. The digest is that of the ciphertext: a hash of the plaintext would let a reader test guesses. */
-type WrittenFiles = Record<string, { readonly digest: string; readonly fingerprint: string | null }>;
-
 const storeKey = (stack: string): string => `decrypted/${stack}`;
 
-const readWritten = ({ store }: Dependencies, stack: string): WrittenFiles =>
-  (store.value(storeKey(stack)) as WrittenFiles | undefined) ?? {};
+const readWritten = ({ store }: Dependencies, stack: string): DecryptedFiles =>
+  (store.value(storeKey(stack)) as DecryptedFiles | undefined) ?? {};
 
 export const getDecryptedDir = (stateDir: string, stack: string): string =>
   join(stateDir, 'stacks', stack, 'decrypted');
@@ -70,7 +68,7 @@ export async function writePlaintext(deps: Dependencies, desired: Desired): Prom
     decrypted.map(({ path }) => path),
   );
   const mounts = desired.services.flatMap((service) => service.mounts);
-  const written: WrittenFiles = {};
+  const written: DecryptedFiles = {};
   for (const { path, digest, executable } of decrypted) {
     const content = contents.get(path);
     const inPlace = mounts.some(

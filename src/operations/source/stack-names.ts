@@ -1,7 +1,7 @@
 // What the state directory and the source URL contribute to the names of stacks.
 import type { DeployedStack, LoadedFleet, NameRecord } from '../../core/spec/loaded.ts';
 import type { Store } from '../../ports/store.ts';
-import { getSyntheticCommit } from '../archive/synthetic-commit.ts';
+import { getSyntheticCommit } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
 import { getStacksDir } from '../resolve/paths.ts';

@@ -6,8 +6,9 @@ import { verifyStatement } from '../../core/trust/statement.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
+import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { readFileAtStatement, readStatementsUpToLimit, type StatementEntry } from './statement-index.ts';
+import { readFileAtStatement, readStatementsUpToLimit } from './statement-index.ts';
 
 const MAX_FILES = 20;
 /** Only this many of the newest statements are searched. */

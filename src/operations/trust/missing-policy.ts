@@ -13,8 +13,9 @@ import {
 import { createPolicyDrift, type PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
 import { hashFileBytes, type PolicyVersion, policyPath } from '../../core/trust/policy/policy-file.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
+import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { readFileAtStatement, readStatementBatches, type StatementEntry } from './statement-index.ts';
+import { readFileAtStatement, readStatementBatches } from './statement-index.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;

@@ -5,6 +5,7 @@ import { hashFileBytes, type PolicyFile, parsePolicyPath } from '../../core/trus
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
+import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 import { OVERSIZED_FILE, readBoundedFile } from './bounded-file.ts';
@@ -14,7 +15,6 @@ import {
   MAX_TOTAL_STATEMENT_BYTES,
   readAllStatements,
   readStatementsUpToLimit,
-  type StatementEntry,
   type StatementScan,
   scanStatements,
 } from './statement-index.ts';

@@ -3,6 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
 import type { SignedObject } from '../../ports/source.ts';
+import type { StatementEntry, StatementIndex } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 
@@ -21,22 +22,6 @@ export const MAX_PARTIAL_READ_BYTES = 16 * 1024 * 1024;
 const READ_CONCURRENCY = 32;
 const BATCH_SIZE = 256;
 
-/** The unverified index entry of one commit or tag. It is stored as JSON. */
-export interface StatementEntry {
-  readonly oid: string;
-  readonly isPolicy: boolean;
-  /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
-  readonly subjects: readonly string[];
-}
-
-interface StoredIndex {
-  readonly tip: string;
-  readonly commits: readonly StatementEntry[];
-  readonly tags: readonly StatementEntry[];
-  /** True if commits were dropped because the index reached its limit. */
-  readonly isFull: boolean;
-}
-
 export interface StatementScan {
   /** Tags come before commits, each with the most recently pushed first. */
   readonly entries: readonly StatementEntry[];
@@ -49,7 +34,7 @@ export interface StatementScan {
 export async function scanStatements(deps: Dependencies, tip: string): Promise<StatementScan> {
   const { source, store } = deps;
   const key = `trust-words/${source.spec.name}`;
-  const stored = store.value(key) as StoredIndex | undefined;
+  const stored = store.value(key) as StatementIndex | undefined;
   const isFastForward = stored !== undefined && (await descendsFrom(deps, tip, stored.tip));
   const tags = await scanTags(deps, stored?.tags ?? []);
   let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly StatementEntry[], isFull: false };
@@ -70,7 +55,7 @@ export async function scanStatements(deps: Dependencies, tip: string): Promise<S
     commits = [...newEntries, ...commits];
   }
   if (!isFastForward || stored.tip !== tip || tags.entries !== stored.tags)
-    store.putValue(key, { tip, commits, tags: tags.entries, isFull } satisfies StoredIndex);
+    store.putValue(key, { tip, commits, tags: tags.entries, isFull } satisfies StatementIndex);
   const overflow = isFull
     ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
     : null;

@@ -9,12 +9,13 @@ import { parseStatement, type Statement, verifyStatement } from '../../core/trus
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
+import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 import { findAlteredRequests } from './altered-requests.ts';
 import { readBoundedFile } from './bounded-file.ts';
 import { loadPolicySnapshot, type PolicySnapshot } from './policy-snapshot.ts';
-import { getStatementCommit, readAllStatements, type StatementEntry } from './statement-index.ts';
+import { getStatementCommit, readAllStatements } from './statement-index.ts';
 
 /** Limits one snapshot, so that flooding requests/ cannot block earlier requests or deploys. */
 const MAX_REQUESTS = 2_000;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatuses } from '../../../src/cli/views/status.ts';
-import { ReconcileTriggers } from '../../../src/controller/reconcile-triggers.ts';
+import { ReconcileTriggers } from '../../../src/state/reconcile-triggers.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { type TerminalOptions, windlass } from '../fake-terminal.ts';
 

@@ -14,7 +14,7 @@ import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-int
 import { acquireLeases } from '../../../src/operations/leases.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
 import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
-import { putGeneration } from '../../../src/operations/restore/data-generations.ts';
+import { putGeneration } from '../../../src/state/data-generations.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashError } from '../../sim/docker/world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';

@@ -20,11 +20,11 @@ import {
 import {
   computeRecoverDigest,
   planRecover,
-  type RecoverPlan,
   type RecoverRequest,
 } from '../../../src/operations/restore/recover/plan-recover.ts';
 import { getRecoverRecord, recover } from '../../../src/operations/restore/recover/recover.ts';
 import { getRestoreRecord, listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import type { RecoverPlan } from '../../../src/state/records/recover.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 

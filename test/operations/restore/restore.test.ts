@@ -14,14 +14,14 @@ import { OperationContext } from '../../../src/operations/context.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
 import { selectActiveHold } from '../../../src/operations/reconcile/active-holds.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
-import { getGeneration, listRetainedData, putRetainedData } from '../../../src/operations/restore/data-generations.ts';
 import { checkRestoreSpace } from '../../../src/operations/restore/plan/free-space.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
-import type { RestorePlan, RestoreRequest } from '../../../src/operations/restore/plan/restore-plan.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { getRestoreRecord, listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
+import { getGeneration, listRetainedData, putRetainedData } from '../../../src/state/data-generations.ts';
+import type { RestorePlan, RestoreRequest } from '../../../src/state/records/restore-plan.ts';
 import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const COMPOSE = `services:

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
 import type { Step } from '../../../engine/step.ts';
 import type { Store } from '../../../ports/store.ts';
+import { addGenerationCopies, getGeneration } from '../../../state/data-generations.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
@@ -12,7 +13,6 @@ import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { editedKey } from '../../reconcile/evaluator.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
-import { addGenerationCopies, getGeneration } from '../../restore/data-generations.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 

@@ -12,7 +12,8 @@ import {
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { isBelow } from '../../../core/spec/repository-path.ts';
-import type { HostFile, Resolution } from '../resolution.ts';
+import type { HostFile } from '../../../state/records/resolve.ts';
+import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
 import { stageSealed } from './sealed-inputs.ts';
 

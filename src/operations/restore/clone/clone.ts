@@ -1,16 +1,17 @@
 // Runs a clone or move: restores a stack under a new name, from the requested archive or from a fresh backup.
 
 import { Fault } from '../../../core/fault.ts';
+import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { getActiveMove } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { planRestore } from '../plan/plan-restore.ts';
-import type { RestorePlan } from '../plan/restore-plan.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
-import { type CloneOptions, type CloneRecord, cloneKey, getCloneRecord } from './clone-record.ts';
+import { type CloneOptions, cloneKey, getCloneRecord } from './clone-record.ts';
 import { moveStack } from './move.ts';
-import { type ClonePlan, findNameConflict } from './plan-clone.ts';
+import { findNameConflict } from './plan-clone.ts';
 
 /**
  * Runs the plan and returns a summary. A second call with the same `id` resumes it. If the target does not become

@@ -3,6 +3,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
+import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
 import {
   deleteQuiesceRecords,
@@ -21,8 +22,8 @@ import { createMovedHold, createMovingHold } from '../../reconcile/request-holds
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
-import type { CloneOptions, CloneRecord } from './clone-record.ts';
-import { type ClonePlan, formatGitRemove } from './plan-clone.ts';
+import type { CloneOptions } from './clone-record.ts';
+import { formatGitRemove } from './plan-clone.ts';
 
 interface MoveContext extends CloneOptions {
   readonly record: () => CloneRecord;

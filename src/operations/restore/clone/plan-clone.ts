@@ -5,8 +5,10 @@ import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import type { ClonePlan } from '../../../state/records/clone.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import { getSyntheticCommit } from '../../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
-import { getSyntheticCommit } from '../../archive/synthetic-commit.ts';
 import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
@@ -17,30 +19,12 @@ import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
 import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
-import type { RestorePlan, RestoreRequest } from '../plan/restore-plan.ts';
 import { findSharedDataConflict } from '../plan/shared-data.ts';
 
 export type CloneRequest = Pick<
   Clone,
   'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration'
 > & { readonly kind: 'Clone' | 'Move'; readonly target?: string; readonly secrets?: Clone['secrets'] };
-
-/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
-export interface ClonePlan {
-  readonly operation: 'clone' | 'move';
-  readonly stack: string;
-  readonly target: string;
-  /** Null means that the live stack is backed up as part of the operation. */
-  readonly archive: string | null;
-  readonly secrets: 'copy' | 'mint';
-  readonly overrides: Omit<RestoreRequest, 'stack' | 'target' | 'archive' | 'secrets' | 'safety' | 'then'>;
-  /** The digest of the deployed source stack, or null if it is not deployed. */
-  readonly live: string | null;
-  /** Null until there is an archive to plan from. */
-  readonly restore: RestorePlan | null;
-  /** The plan's description for display. It is excluded from the digest. */
-  readonly lines: readonly string[];
-}
 
 export type ClonePlanResult =
   | { readonly kind: 'plan'; readonly plan: ClonePlan }

@@ -2,12 +2,13 @@
 import type { Fault } from '../../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../../core/status/schedule.ts';
+import type { LastDrill, StoredDrillSchedule } from '../../../state/records/drill.ts';
 import { lastBackupKey } from '../../backup/backup-record.ts';
 import { getBackupSettings } from '../../backup/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { getLastDrill, type LastDrill, lastVerifiedKey } from './drill-record.ts';
+import { getLastDrill, lastVerifiedKey } from './drill-record.ts';
 
 export interface DrillStatus {
   /** The cron expression in UTC, or null if no controller has recorded a schedule. */
@@ -18,19 +19,9 @@ export interface DrillStatus {
   readonly verified: { readonly archive: string; readonly atMs: number } | null;
 }
 
-/** The schedule that a controller last read from git. */
-interface StoredSchedule {
-  readonly schedule: string;
-  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
-  readonly sinceMs: number;
-  readonly failures: number;
-  /** The earliest time of the next retry. */
-  readonly nextMs: number;
-}
-
 const scheduleKey = (stack: string): string => `drill-schedule/${stack}`;
-const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredSchedule | null =>
-  (store.value(scheduleKey(stack)) as StoredSchedule | undefined) ?? null;
+const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredDrillSchedule | null =>
+  (store.value(scheduleKey(stack)) as StoredDrillSchedule | undefined) ?? null;
 
 /**
  * The first drill is due at the first scheduled time after the schedule was recorded, provided that a backup exists.

@@ -3,8 +3,10 @@
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
 import type { Store } from '../../../ports/store.ts';
+import { putGeneration } from '../../../state/data-generations.ts';
+import type { ActiveDrillRecord, LastDrill } from '../../../state/records/drill.ts';
+import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import { deleteSyntheticCommits } from '../../archive/synthetic-commit.ts';
 import { clearVerification } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -14,20 +16,11 @@ import { runPhase } from '../../hooks/run-phase.ts';
 import { acquireLeases, type HeldLeases } from '../../leases.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
-import { putGeneration } from '../data-generations.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
 import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from '../restore-record.ts';
-import {
-  type ActiveDrillRecord,
-  drilledKey,
-  drillKey,
-  type LastDrill,
-  lastDrillKey,
-  lastVerifiedKey,
-  listActiveDrills,
-} from './drill-record.ts';
+import { drilledKey, drillKey, lastDrillKey, lastVerifiedKey, listActiveDrills } from './drill-record.ts';
 import { createDrillVault } from './drill-vault.ts';
 
 /** All drills share one lease, so only one runs at a time. */

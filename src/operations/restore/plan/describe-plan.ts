@@ -4,11 +4,12 @@ import { diffFields } from '../../../core/diff/fields.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
+import { stripGenerationPrefix } from '../../../state/data-generations.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { stripGenerationPrefix } from '../data-generations.ts';
 import {
   formatDiscard,
   formatUtcMinute,
@@ -17,7 +18,6 @@ import {
   listVolumesToCreate,
   measureDiscards,
 } from './discards.ts';
-import type { RestorePlan } from './restore-plan.ts';
 
 export async function describeRestorePlan(
   ctx: OperationContext,

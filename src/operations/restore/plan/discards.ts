@@ -3,22 +3,9 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { Generation } from '../../../core/render/variant.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { Applied } from '../../../core/state/applied.ts';
+import { getGeneration, NO_GENERATION, stripGenerationPrefix } from '../../../state/data-generations.ts';
+import type { Discard, ReplacedData } from '../../../state/records/discards.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { getGeneration, NO_GENERATION, stripGenerationPrefix } from '../data-generations.ts';
-
-/** `name` is a Docker volume name or the absolute path of a folder. */
-export interface ReplacedData {
-  readonly kind: 'volume' | 'folder';
-  readonly name: string;
-}
-
-export interface Discard extends ReplacedData {
-  readonly stack: string;
-  /** An upper bound, because Docker counts sparse files at their full length. Null if the size is unknown. */
-  readonly sizeBytesAtMost: number | null;
-  /** Data written after this time is not in the archive. Null means that all data is removed without a replacement. */
-  readonly sinceMs: number | null;
-}
 
 type ManifestVolume = Manifest['volumes'][number];
 

@@ -1,19 +1,7 @@
 // The settings that a restore request can override, and the rules for its ports.
 import { Fault } from '../../../core/fault.ts';
 import { isHostPort } from '../../../core/render/variant.ts';
-
-export interface RestoreOverrides {
-  readonly vars?: Readonly<Record<string, unknown>>;
-  readonly ports?: Readonly<Record<string, readonly string[]>>;
-  readonly integrate?: Readonly<Record<string, string>>;
-  readonly skipIntegration?: readonly string[];
-  /**
-   * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
-   */
-  readonly secrets?: 'copy' | 'mint';
-  /** Isolates a drill's stack from everything except these projects, which are isolated too. */
-  readonly enclosed?: readonly string[];
-}
+import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
 
 /**
  * Merges a request's ports over those of an earlier request. A bare host port keeps the earlier bind address, which the

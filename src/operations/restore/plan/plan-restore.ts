@@ -8,6 +8,22 @@ import type { Applied } from '../../../core/state/applied.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { Payloads } from '../../../ports/payloads.ts';
+import {
+  findNewestGeneration,
+  generationFolder,
+  generationVolume,
+  getGeneration,
+  mergeGenerations,
+  rediscoverGeneration,
+  stripGenerationPrefix,
+} from '../../../state/data-generations.ts';
+import type {
+  RestoreOverrides,
+  RestorePlan,
+  RestoreRequest,
+  StagedFolder,
+  StagedVolume,
+} from '../../../state/records/restore-plan.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { markAffectedArchives } from '../../archive/verification-records.ts';
@@ -19,22 +35,13 @@ import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflict
 import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import {
-  findNewestGeneration,
-  generationFolder,
-  generationVolume,
-  getGeneration,
-  mergeGenerations,
-  rediscoverGeneration,
-  stripGenerationPrefix,
-} from '../data-generations.ts';
 import { evaluateForRestore } from '../deploy-restored.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 import { describeGitDifferences, describeImageChanges, describeRestorePlan } from './describe-plan.ts';
 import { isStoredOutsideDocker, isTmpfsVolume, listReplacedData, listVolumesToCreate } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
-import { type RestoreOverrides, rejectAmbiguousPorts } from './overrides.ts';
-import type { RestorePlan, RestorePlanResult, RestoreRequest, StagedFolder, StagedVolume } from './restore-plan.ts';
+import { rejectAmbiguousPorts } from './overrides.ts';
+import type { RestorePlanResult } from './restore-plan.ts';
 import { findReplacedVolumeConflict, findSharedDataConflict } from './shared-data.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
 

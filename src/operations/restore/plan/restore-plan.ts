@@ -1,68 +1,6 @@
 // The request and the plan of a restore.
-import type { Manifest } from '../../../core/archive/manifest.ts';
-import type { Generation } from '../../../core/render/variant.ts';
 import type { Desired } from '../../../core/state/desired.ts';
-import type { SyntheticCommit } from '../../archive/synthetic-commit.ts';
-import type { ReplacedData } from './discards.ts';
-import type { RestoreOverrides } from './overrides.ts';
-
-export interface RestoreRequest extends RestoreOverrides {
-  readonly stack: string;
-  /** Defaults to `stack`, which restores in place. */
-  readonly target?: string;
-  /** The full archive ID. */
-  readonly archive: string;
-  /** Whether to back up the live data first. Defaults to `archive`. */
-  readonly safety?: 'archive' | 'none';
-  /** What happens after the restore. Defaults to `hold`. */
-  readonly then?: 'hold' | 'follow-git';
-}
-
-export interface StagedVolume {
-  readonly key: string;
-  /** The Docker volume name. */
-  readonly name: string;
-  /** The payload name, or null for an empty volume that the first boot fills. */
-  readonly payload: string | null;
-  /** The value of the volume's Compose config-hash label. */
-  readonly hash: string;
-  readonly driverOpts: Readonly<Record<string, string>>;
-  readonly labels: Readonly<Record<string, string>>;
-}
-
-export interface StagedFolder {
-  /** The declared mount path, relative to the stack's tree. */
-  readonly path: string;
-  /** Where the restored copy is written, relative to the stack's tree. */
-  readonly to: string;
-  readonly payload: string;
-}
-
-/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
-export interface RestorePlan {
-  readonly archive: string;
-  readonly stack: string;
-  readonly target: string;
-  readonly commit: string;
-  /** The synthetic commit to deploy. `commit` is its ID. */
-  readonly made: SyntheticCommit;
-  /** The digest of the deployed target stack, or null if it is not deployed. */
-  readonly live: string | null;
-  readonly safety: boolean;
-  readonly followGit: boolean;
-  readonly boot: Manifest['boot'];
-  readonly restoreJobs: readonly string[];
-  readonly volumes: readonly StagedVolume[];
-  readonly folders: readonly StagedFolder[];
-  /** The volumes and folders that will hold the restored data. */
-  readonly generation: Generation;
-  /** The live data that the restore replaces. */
-  readonly replaced: readonly ReplacedData[];
-  /** The vault keys to restore, with the stack's scope mapped to the target. */
-  readonly vaultKeys: readonly { readonly scope: string; readonly key: string }[];
-  /** The plan's description for display. It is excluded from the digest. */
-  readonly lines: readonly string[];
-}
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 
 export type RestorePlanResult =
   | { readonly kind: 'plan'; readonly plan: RestorePlan; readonly desired: Desired }

@@ -8,19 +8,16 @@ import { isHostPort } from '../../../core/render/variant.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument, stringifyDocument } from '../../../core/spec/yaml.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
+import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
+import type { SyntheticCommit, SyntheticFile } from '../../../state/records/synthetic-commit.ts';
+import { computeBlobOid, createSyntheticFile } from '../../../state/synthetic-commits.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
 import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
-import {
-  computeBlobOid,
-  createSyntheticFile,
-  type SyntheticCommit,
-  type SyntheticFile,
-} from '../../archive/synthetic-commit.ts';
 import type { OperationContext } from '../../context.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { mergePortOverrides, type RestoreOverrides } from './overrides.ts';
+import { mergePortOverrides } from './overrides.ts';
 
 export interface SyntheticStackInput {
   readonly ctx: OperationContext;

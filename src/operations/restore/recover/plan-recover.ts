@@ -6,37 +6,22 @@ import type { Recover } from '../../../core/spec/kinds/request.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import type { Observed } from '../../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
+import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { SyntheticFile } from '../../../state/records/synthetic-commit.ts';
+import { computeSyntheticId } from '../../../state/synthetic-commits.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, readArchiveGroup, requireArchiveTools } from '../../archive/read-archive.ts';
-import { computeSyntheticId, type SyntheticFile } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { checkRestoreSpace } from '../plan/free-space.ts';
 import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
-import type { RestorePlan } from '../plan/restore-plan.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 
 export type RecoverRequest = Pick<
   Recover,
   'stacks' | 'archive' | 'rename' | 'ports' | 'skipIntegration' | 'safety' | 'then'
 >;
-
-export interface RecoverStep {
-  readonly stack: string;
-  readonly target: string;
-  /** The targets that must be recovered first. */
-  readonly needs: readonly string[];
-  readonly restore: RestorePlan;
-}
-
-/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
-export interface RecoverPlan {
-  /** The ID of a group archive or of a single stack's archive. */
-  readonly archive: string;
-  readonly layers: readonly (readonly RecoverStep[])[];
-  /** The plan's description for display. It is excluded from the digest. */
-  readonly lines: readonly string[];
-}
 
 export type RecoverPlanResult =
   | { readonly kind: 'plan'; readonly plan: RecoverPlan }

@@ -1,30 +1,14 @@
 // Restores the stacks of a group archive, providers first. A failed stack blocks only the stacks that depend on it.
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
+import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RestoreOptions } from '../restore.ts';
 import { getRestoreRecord, listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
-import { listRecoverSteps, type RecoverPlan } from './plan-recover.ts';
-
-export interface RecoverOutcome {
-  readonly state: 'waits' | 'done' | 'failed' | 'blocked';
-  readonly message: string;
-  readonly phases: readonly string[];
-}
-
-/** The progress of a recovery, stored as `recover/<id>`. */
-export interface RecoverRecord {
-  readonly id: string;
-  readonly archive: string;
-  readonly startedAtMs: number;
-  readonly endedAtMs: number;
-  readonly holdsBefore: Readonly<Record<string, Hold | null>>;
-  /** The outcome for each target stack. */
-  readonly outcomes: Readonly<Record<string, RecoverOutcome>>;
-}
+import { listRecoverSteps } from './plan-recover.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
 const recoverKey = (id: string): string => `recover/${id}`;

@@ -1,10 +1,11 @@
 // Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
 // write.
 
-import { listProjectContainers } from '../../core/diff/containers.ts';
-import type { ObservedIndex } from '../../core/diff/observed-index.ts';
-import type { Generation } from '../../core/render/variant.ts';
-import type { Store } from '../../ports/store.ts';
+import { listProjectContainers } from '../core/diff/containers.ts';
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import type { Generation } from '../core/render/variant.ts';
+import type { Store } from '../ports/store.ts';
+import type { RetainedData } from './records/volume.ts';
 
 export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
 
@@ -113,17 +114,6 @@ export function addGenerationCopies<File extends { readonly path: string; readon
       !file.isSealed && file.path.startsWith(`${path}/`) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
     ),
   ]);
-}
-
-/** A volume or folder that a restore replaced and that is kept for a grace period. */
-export interface RetainedData {
-  readonly kind: 'volume' | 'folder';
-  /** The Docker volume name or the absolute path of the folder. */
-  readonly name: string;
-  readonly stack: string;
-  readonly restore: string;
-  readonly sinceMs: number;
-  readonly untilMs: number;
 }
 
 const retainedKey = (name: string): string => `kept/${name}`;

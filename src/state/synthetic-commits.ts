@@ -1,38 +1,8 @@
 // Stores synthetic commits, which describe a restored stack as if it came from git.
 import { createHash } from 'node:crypto';
-import type { Variant } from '../../core/render/variant.ts';
-import { canonicalJson } from '../../engine/digest.ts';
-import type { Store } from '../../ports/store.ts';
-
-/**
- * A file of a synthetic commit. Its content is the archive `blob`, the inline `text`, or else an object of the git
- * source.
- */
-export interface SyntheticFile {
-  readonly path: string;
-  readonly mode: '100644' | '100755' | '120000';
-  /** The git blob ID of the content. */
-  readonly oid: string;
-  readonly blob?: { readonly digest: string; readonly sizeBytes: number };
-  readonly text?: string;
-  /** Marks a host file: `blob` is its ciphertext, and `oid` that of its plaintext. */
-  readonly sealed?: { readonly salt?: string };
-}
-
-/** A commit built from an archive. It has no secrets. It is stored and hashed, so its properties must not change. */
-export interface SyntheticCommit {
-  readonly archive: string;
-  /** The stack that the commit declares. */
-  readonly stack: string;
-  readonly subject: string;
-  readonly madeAtMs: number;
-  readonly files: readonly SyntheticFile[];
-  readonly ports?: Variant['ports'];
-  readonly isolated?: boolean;
-  readonly enclosed?: Variant['enclosed'];
-  /** The original `@secret` expression of each variable that now refers to a restored vault value. */
-  readonly minted?: Readonly<Record<string, string>>;
-}
+import { canonicalJson } from '../engine/digest.ts';
+import type { Store } from '../ports/store.ts';
+import type { SyntheticCommit, SyntheticFile } from './records/synthetic-commit.ts';
 
 const syntheticCommitKey = (commit: string): string => `restored/${commit}`;
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { HookState } from '../../src/core/hook/run-state.ts';
-import { createHookJournal } from '../../src/hooks/journal.ts';
+import { createHookJournal } from '../../src/state/hook-journal.ts';
 import { RUN } from '../sim/hook-world.ts';
 
 function memory() {

@@ -1,0 +1,49 @@
+// The stored schedules, progress and results of backups and their replication.
+
+export interface BackupResult {
+  /** The archive ID. */
+  readonly archive: string;
+  readonly sizeBytes: number;
+  readonly payloads: number;
+}
+
+/** The latest successful backup of a stack. */
+export interface LastBackup extends BackupResult {
+  readonly atMs: number;
+  readonly durationMs: number;
+}
+
+/** Tracks consecutive failures of a scheduled backup. */
+export interface FailingBackup {
+  readonly failures: number;
+  readonly sinceMs: number;
+  /** The earliest time of the next retry. */
+  readonly nextMs: number;
+  readonly code: string;
+  /** The last error message, with secrets redacted. */
+  readonly message: string;
+}
+
+/** The schedule that a controller last read from git. */
+export interface StoredBackupSchedule {
+  readonly schedule: string;
+  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
+  readonly sinceMs: number;
+}
+
+export interface GroupBackupProgress {
+  readonly group: string;
+  readonly sinceMs: number;
+  readonly archives: readonly string[];
+}
+
+/** Tracks consecutive replication failures. */
+export interface FailingReplica {
+  readonly failures: number;
+  readonly sinceMs: number;
+  /** The earliest time of the next retry. */
+  readonly nextMs: number;
+  readonly code: string;
+  /** The last error message, with secrets redacted. */
+  readonly message: string;
+}

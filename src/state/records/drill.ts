@@ -1,0 +1,37 @@
+// The stored schedules, progress and results of drills.
+
+/** Stored as `drilling/<id>` before the drill changes anything, and deleted after its cleanup. */
+export interface ActiveDrillRecord {
+  readonly id: string;
+  readonly stack: string;
+  readonly startedAtMs: number;
+  /** The archives that must be kept until the drill ends. */
+  readonly archives: readonly string[];
+  /** The Compose projects that the drill may have created, in creation order. */
+  readonly names: readonly string[];
+  /** The pin that each archive had before the drill, or null if it had none. */
+  readonly pinsBefore: Readonly<Record<string, string | null>>;
+}
+
+/** The result of a stack's last drill, stored as `last-drill/<stack>`. */
+export interface LastDrill {
+  /** The archive ID, or an empty string if no archive was found. */
+  readonly archive: string;
+  readonly outcome: 'verified' | 'failed';
+  /** The error code, or an empty string on success. */
+  readonly code: string;
+  /** The summary or error message, with secrets redacted. */
+  readonly message: string;
+  readonly atMs: number;
+  readonly durationMs: number;
+}
+
+/** The schedule that a controller last read from git. */
+export interface StoredDrillSchedule {
+  readonly schedule: string;
+  /** When a schedule was first recorded. Runs that would have been due earlier are not caught up. */
+  readonly sinceMs: number;
+  readonly failures: number;
+  /** The earliest time of the next retry. */
+  readonly nextMs: number;
+}

@@ -1,0 +1,38 @@
+// The stored plan and progress of a recovery.
+
+import type { Hold } from '../../core/state/applied.ts';
+import type { RestorePlan } from './restore-plan.ts';
+
+export interface RecoverStep {
+  readonly stack: string;
+  readonly target: string;
+  /** The targets that must be recovered first. */
+  readonly needs: readonly string[];
+  readonly restore: RestorePlan;
+}
+
+/** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
+export interface RecoverPlan {
+  /** The ID of a group archive or of a single stack's archive. */
+  readonly archive: string;
+  readonly layers: readonly (readonly RecoverStep[])[];
+  /** The plan's description for display. It is excluded from the digest. */
+  readonly lines: readonly string[];
+}
+
+export interface RecoverOutcome {
+  readonly state: 'waits' | 'done' | 'failed' | 'blocked';
+  readonly message: string;
+  readonly phases: readonly string[];
+}
+
+/** The progress of a recovery, stored as `recover/<id>`. */
+export interface RecoverRecord {
+  readonly id: string;
+  readonly archive: string;
+  readonly startedAtMs: number;
+  readonly endedAtMs: number;
+  readonly holdsBefore: Readonly<Record<string, Hold | null>>;
+  /** The outcome for each target stack. */
+  readonly outcomes: Readonly<Record<string, RecoverOutcome>>;
+}

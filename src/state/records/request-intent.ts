@@ -1,0 +1,16 @@
+// The operation that a claimed request runs.
+import type { ClonePlan } from './clone.ts';
+import type { RecoverPlan } from './recover.ts';
+import type { RestorePlan } from './restore-plan.ts';
+
+export interface PurgePlan {
+  readonly stack: string;
+  readonly volumes: readonly { readonly name: string; readonly createdAt: string }[];
+}
+
+/** The plan is stored before the first change, for crash recovery. It must be plain JSON without secrets. */
+export type RequestOperation =
+  | { readonly operation: 'purge'; readonly plan: PurgePlan }
+  | { readonly operation: 'restore'; readonly plan: RestorePlan }
+  | { readonly operation: 'recover'; readonly plan: RecoverPlan }
+  | { readonly operation: 'clone' | 'move'; readonly plan: ClonePlan };

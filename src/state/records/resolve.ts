@@ -1,0 +1,29 @@
+// The inputs from which a stack was last resolved.
+import type { SecretRef } from '../../core/render/app/render-app.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+
+/**
+ * For each reference, a fingerprint that identifies the value without revealing it. Null if it has not been generated
+ * yet.
+ */
+export type SecretFingerprints = Readonly<Record<string, string | null>>;
+
+/** A file outside git that a stack needs. */
+export interface HostFile {
+  /** The absolute path on the host. */
+  readonly path: string;
+  /** The path that it stands in for; null if the project names it by its absolute path. */
+  readonly repositoryPath: string | null;
+  readonly kind: 'env' | 'compose' | 'secret' | 'config';
+}
+
+/** Stored as JSON beside `Desired`. It holds no secret value. */
+export interface ResolveMetadata {
+  readonly inputDigest: string;
+  readonly planDigest: string;
+  readonly secrets: readonly SecretRef[];
+  readonly marks: SecretFingerprints;
+  readonly fingerprints: Readonly<Record<string, string | null>>;
+  readonly hostFiles: readonly HostFile[];
+  readonly diagnostics: readonly Diagnostic[];
+}

@@ -1,0 +1,41 @@
+// The stored progress of a restore.
+import type { Generation } from '../../core/render/variant.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { RestorePlan } from './restore-plan.ts';
+
+export type RestorePhase =
+  | 'begun'
+  | 'archived'
+  | 'vault'
+  | 'staged'
+  | 'booted'
+  | 'switched'
+  | 'deployed'
+  | 'done'
+  /** The restore is rolling back to the previous data. */
+  | 'back'
+  | 'failed';
+
+/** The progress of a restore, stored as `restore/<id>`. Any secrets in it are encrypted. */
+export interface RestoreRecord {
+  readonly id: string;
+  readonly plan: RestorePlan;
+  readonly phase: RestorePhase;
+  readonly startedAtMs: number;
+  readonly endedAtMs: number;
+  readonly before: {
+    readonly generation: Generation | null;
+    readonly hold: Hold | null;
+    /** The Docker volumes that the target's project already had. */
+    readonly volumes: readonly string[];
+  };
+  readonly safetyArchive: string | null;
+  /** The previous values of the restored vault keys, encrypted for this controller. */
+  readonly vaultBefore: string | null;
+  /** The volumes and folders that have been written and verified. */
+  readonly staged: readonly string[];
+  readonly isBooting: boolean;
+  readonly fault: { readonly code: string; readonly message: string } | null;
+  /** The status of each step and resource, for display. The keys appear in JSON output and must not change. */
+  readonly items: Readonly<Record<string, string>>;
+}

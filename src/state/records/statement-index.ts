@@ -1,0 +1,17 @@
+// The index of the commits and tags that contain trust statements.
+
+/** The unverified index entry of one commit or tag. It is stored as JSON. */
+export interface StatementEntry {
+  readonly oid: string;
+  readonly isPolicy: boolean;
+  /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
+  readonly subjects: readonly string[];
+}
+
+export interface StatementIndex {
+  readonly tip: string;
+  readonly commits: readonly StatementEntry[];
+  readonly tags: readonly StatementEntry[];
+  /** True if commits were dropped because the index reached its limit. */
+  readonly isFull: boolean;
+}

@@ -1,0 +1,18 @@
+// Data that no stack uses any more and that is still kept.
+
+export interface OrphanedVolume {
+  readonly volume: string;
+  readonly stack: string;
+  readonly sinceMs: number;
+}
+
+/** A volume or folder that a restore replaced and that is kept for a grace period. */
+export interface RetainedData {
+  readonly kind: 'volume' | 'folder';
+  /** The Docker volume name or the absolute path of the folder. */
+  readonly name: string;
+  readonly stack: string;
+  readonly restore: string;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
