@@ -55,7 +55,7 @@ const JOBS = (command) => `services:
     stop_grace_period: 1s
     depends_on: { migrate: { condition: service_completed_successfully } }
 `;
-const PEOPLE = ['admin1', 'admin2', 'admin3'];
+const ADMINS = ['admin1', 'admin2', 'admin3'];
 const PROJECTS = ['wlt-demo-shop', 'wlt-demo-jobs'];
 
 await main(async () => {
@@ -93,14 +93,14 @@ await main(async () => {
     print(`# ${name} signs`);
     git('config', 'user.signingkey', path.join(folder, `${name}.pub`));
   };
-  const quiet = (...args) =>
+  const dockerQuietly = (...args) =>
     execFileSync('docker', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
   /** Runs the CLI as a user would; `expected` is the exit code that this step must return. */
   const windlass = (expected, ...args) =>
-    program(expected, folder, [...args, '--source', bare, '--state', state, '--settle', '2s'], args);
+    runCli(expected, folder, [...args, '--source', bare, '--state', state, '--settle', '2s'], args);
   /** Runs the CLI in the user's clone and returns its stdout. */
-  const inClone = (...args) => program(0, clone, args, args);
-  const program = async (expected, cwd, command, shown) => {
+  const inClone = (...args) => runCli(0, clone, args, args);
+  const runCli = async (expected, cwd, command, shown) => {
     print(`$ windlass ${shown.join(' ')}`);
     let out = '';
     const code = await new Promise((resolve, reject) => {
@@ -121,16 +121,16 @@ await main(async () => {
     return out.trim();
   };
   const waitUntil = async (isDone, what) => {
-    const began = Date.now();
+    const startedAt = Date.now();
     while (!isDone()) {
-      if (Date.now() - began > 30_000) throw new SetUpError(`demo: ${what} did not happen in 30 s`, 1);
+      if (Date.now() - startedAt > 30_000) throw new SetUpError(`demo: ${what} did not happen in 30 s`, 1);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    print(`  ${what} after ${Date.now() - began} ms`);
+    print(`  ${what} after ${Date.now() - startedAt} ms`);
   };
   const isRunning = (name) => {
     try {
-      return quiet('inspect', '-f', '{{.State.Status}}', name) === 'running';
+      return dockerQuietly('inspect', '-f', '{{.State.Status}}', name) === 'running';
     } catch {
       return false;
     }
@@ -165,7 +165,7 @@ await main(async () => {
 
     if (canSign) {
       title('   Set up a trust policy: destructive operations need two approvals');
-      for (const name of PEOPLE)
+      for (const name of ADMINS)
         execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', name, '-f', path.join(folder, name)]);
       for (const [key, value] of Object.entries({
         'user.name': 'Demo',
@@ -174,13 +174,13 @@ await main(async () => {
       }))
         git('config', key, value);
       signAs('admin1');
-      const admins = PEOPLE.flatMap((name) => ['--admin', `${name}=${path.join(folder, `${name}.pub`)}`]);
+      const admins = ADMINS.flatMap((name) => ['--admin', `${name}=${path.join(folder, `${name}.pub`)}`]);
       const anchor = await inClone('trust', 'init', ...admins, '--threshold', '2');
       writeFileSync(path.join(folder, 'windlass.yaml'), `apiVersion: windlass/v1\nkind: Controller\n${anchor}\n`);
       git('push', '-q', 'origin', 'HEAD:main');
     } else print('\n  (no ssh-keygen on this machine: skipping the steps that need signatures)');
 
-    title('6. The controller takes over: pushes converge and drift heals without a command');
+    title('6. Start the controller: it deploys pushes and repairs drift');
     print('$ windlass run');
     controller = spawn(
       projectNode,
@@ -198,17 +198,17 @@ await main(async () => {
       { cwd: folder, env: projectEnvironment(), stdio: ['ignore', 'inherit', 'inherit'] },
     );
     const shop = 'wlt-demo-shop-site-1';
-    const sees = (text) => {
+    const hasMotd = (text) => {
       try {
-        return quiet('exec', shop, 'cat', '/motd') === text;
+        return dockerQuietly('exec', shop, 'cat', '/motd') === text;
       } catch {
         return false;
       }
     };
-    await waitUntil(() => sees('hello again'), 'the new file is mounted');
+    await waitUntil(() => hasMotd('hello again'), 'the new file is mounted');
     push({ 'stacks/wlt-demo-shop/compose.yaml': WEB(2) }, 'Version 2');
     await waitUntil(
-      () => quiet('inspect', '-f', '{{.Config.Image}}', shop).endsWith(':2') && isRunning(shop),
+      () => dockerQuietly('inspect', '-f', '{{.Config.Image}}', shop).endsWith(':2') && isRunning(shop),
       'version 2 runs',
     );
     await windlass(0, 'wait', 'wlt-demo-shop', '--for', 'Ready', '--revision', 'head', '--timeout', '30s');
@@ -235,7 +235,7 @@ await main(async () => {
     await windlass(0, 'hooks', 'show', 'wlt-demo-jobs');
     await windlass(0, 'history', 'wlt-demo-jobs', '--limit', '1');
 
-    title('9. A backup: everything that reconstructs the stack, and its data');
+    title('9. Back up the stack: its definition and its data');
     const notes = 'wlt-demo-shop-side-1';
     docker('exec', notes, 'sh', '-c', 'echo "three orders" > /notes/orders');
     const archive = await windlass(0, 'backup', 'wlt-demo-shop');
@@ -244,8 +244,8 @@ await main(async () => {
     if (canSign) {
       title('10. A restore is requested in git and runs once, after two approvals');
       signAs('admin1');
-      const about = ['--archive', archive, '--reason', 'the orders were overwritten', '--id', 'orders', '--yes'];
-      await inClone('request', 'restore', 'wlt-demo-shop', ...about);
+      const flags = ['--archive', archive, '--reason', 'the orders were overwritten', '--id', 'orders', '--yes'];
+      await inClone('request', 'restore', 'wlt-demo-shop', ...flags);
       signAs('admin2');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
@@ -253,14 +253,14 @@ await main(async () => {
       signAs('admin3');
       await inClone('approve', 'orders', '--yes');
       git('push', '-q', 'origin', 'HEAD:main');
-      const orders = () => {
+      const readOrders = () => {
         try {
-          return quiet('exec', notes, 'cat', '/notes/orders');
+          return dockerQuietly('exec', notes, 'cat', '/notes/orders');
         } catch {
           return '';
         }
       };
-      await waitUntil(() => orders() === 'three orders', 'the orders are back');
+      await waitUntil(() => readOrders() === 'three orders', 'the orders are back');
       await windlass(0, 'requests', 'orders');
     }
     await windlass(0, 'history');
@@ -274,12 +274,12 @@ await main(async () => {
     }
     for (const project of PROJECTS) {
       const label = `label=com.docker.compose.project=${project}`;
-      const ids = quiet('ps', '-aq', '--filter', label).split('\n').filter(Boolean);
-      if (ids.length > 0) quiet('rm', '-fv', ...ids);
-      const volumes = quiet('volume', 'ls', '-q', '--filter', label).split('\n').filter(Boolean);
-      if (volumes.length > 0) quiet('volume', 'rm', ...volumes);
-      const networks = quiet('network', 'ls', '-q', '--filter', label).split('\n').filter(Boolean);
-      if (networks.length > 0) quiet('network', 'rm', ...networks);
+      const ids = dockerQuietly('ps', '-aq', '--filter', label).split('\n').filter(Boolean);
+      if (ids.length > 0) dockerQuietly('rm', '-fv', ...ids);
+      const volumes = dockerQuietly('volume', 'ls', '-q', '--filter', label).split('\n').filter(Boolean);
+      if (volumes.length > 0) dockerQuietly('volume', 'rm', ...volumes);
+      const networks = dockerQuietly('network', 'ls', '-q', '--filter', label).split('\n').filter(Boolean);
+      if (networks.length > 0) dockerQuietly('network', 'rm', ...networks);
     }
     rmSync(folder, { recursive: true, force: true });
   }

@@ -1,5 +1,5 @@
-// What every `npm run` command needs before it: installed dependencies, an engine, test images.
-// Each part does nothing when nothing is missing. Plain Node 20 without dependencies: it runs before `npm ci`.
+// Sets up what the npm scripts need: dependencies, a Docker engine and the test images. Every step is idempotent.
+// This file runs before `npm ci`, so it must work on Node.js 20 without dependencies.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,28 +13,28 @@ const modules = path.join(root, 'node_modules');
 const stamp = path.join(modules, '.windlass-lock');
 const lockFile = path.join(root, 'package-lock.json');
 
-/** The project's own Node: newer than the one that may be installed on the machine. */
+/** The Node.js in node_modules, which may be newer than the system's. */
 export const projectNode = path.join(modules, 'node', 'bin', 'node');
 
 export const log = (text) => process.stderr.write(`${text}\n`);
 const seconds = (sinceMs) => `${((performance.now() - sinceMs) / 1000).toFixed(1)} s`;
 
-/** Where the user stood: npm itself moves to the project's root and leaves the first folder in INIT_CWD. */
+/** Returns the user's working directory. npm changes to the project root and saves the original in INIT_CWD. */
 export function userFolder() {
-  const here = process.cwd();
-  const fromNpm = process.env.npm_lifecycle_event !== undefined && here === root;
-  return fromNpm ? (process.env.INIT_CWD ?? here) : here;
+  const cwd = process.cwd();
+  const fromNpm = process.env.npm_lifecycle_event !== undefined && cwd === root;
+  return fromNpm ? (process.env.INIT_CWD ?? cwd) : cwd;
 }
 
-/** The environment in which `node`, `tsc`, `vitest`, `biome` are the project's own. */
+/** Returns an environment with the project's `node`, `tsc`, `vitest` and `biome` first on PATH. */
 export function projectEnvironment() {
   return { ...process.env, PATH: [path.join(modules, '.bin'), process.env.PATH].join(path.delimiter) };
 }
 
 /**
- * Runs a program on our terminal and resolves to its exit code (128 + signal number when a signal ended it).
- * A signal sent to us goes on to it; Ctrl-C on a terminal reaches it without us. `oneSignal` is for a program to
- * which a second signal means "leave at once".
+ * Runs a program and resolves to its exit code (128 + the signal number if it was killed). Signals are forwarded,
+ * except Ctrl-C on a terminal, which reaches the child directly. Set `oneSignal` for a program that exits immediately
+ * on a second signal.
  */
 export function run(
   command,
@@ -43,51 +43,51 @@ export function run(
 ) {
   return new Promise((resolve, reject) => {
     const onTerminal = process.stdin.isTTY || process.stderr.isTTY;
-    // In a group of its own a signal to our whole group does not reach it twice: directly and through us.
+    // A separate process group keeps the child from receiving a group signal twice: directly and forwarded.
     const child = spawn(command, args, { cwd, env, stdio, detached: oneSignal && !onTerminal });
     let lastMs = Number.NEGATIVE_INFINITY;
     const forward = (signal) => {
       if (signal === 'SIGINT' && onTerminal) return;
-      // npm sends on what reached us directly as well.
+      // npm forwards signals that this process has already received directly.
       if (performance.now() - lastMs < 300) return;
       lastMs = performance.now();
       child.kill(signal);
     };
     const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'];
     for (const signal of signals) process.on(signal, forward);
-    const finished = () => {
+    const stopForwarding = () => {
       for (const signal of signals) process.off(signal, forward);
     };
     child.on('error', (error) => {
-      finished();
+      stopForwarding();
       reject(error);
     });
     child.on('exit', (code, signal) => {
-      finished();
+      stopForwarding();
       resolve(signal === null ? (code ?? 1) : 128 + constants.signals[signal]);
     });
   });
 }
 
-/** Installs the dependencies that package-lock.json names, unless just those are installed. */
+/** Installs the dependencies unless node_modules already matches package-lock.json. */
 export async function ensureDependencies() {
-  const wanted = digestOfLockFile();
-  if (installedDigest() === wanted) return;
+  const wanted = hashLockFile();
+  if (readInstalledDigest() === wanted) return;
   const release = await takeInstallLock();
   try {
-    if (installedDigest() === wanted) return;
-    if (!installedByHand()) await install();
+    if (readInstalledDigest() === wanted) return;
+    if (!isInstalledManually()) await install();
     writeFileSync(stamp, wanted);
   } finally {
     release();
   }
 }
 
-function digestOfLockFile() {
+function hashLockFile() {
   return createHash('sha256').update(readFileSync(lockFile)).digest('hex');
 }
 
-function installedDigest() {
+function readInstalledDigest() {
   try {
     return readFileSync(stamp, 'utf8');
   } catch {
@@ -95,8 +95,8 @@ function installedDigest() {
   }
 }
 
-/** Somebody ran `npm ci` or `npm install`: npm's own record then holds all that the lock file asks for. */
-function installedByHand() {
+/** Detects a manual `npm ci` or `npm install` by comparing npm's own record with the lock file. */
+function isInstalledManually() {
   try {
     const installed = JSON.parse(readFileSync(path.join(modules, '.package-lock.json'), 'utf8')).packages;
     const wanted = JSON.parse(readFileSync(lockFile, 'utf8')).packages;
@@ -113,10 +113,10 @@ function installedByHand() {
 async function install() {
   const since = performance.now();
   log('dependencies: npm ci');
-  const heartbeat = setInterval(() => log(`dependencies: still busy (${seconds(since)})`), 10_000);
+  const heartbeat = setInterval(() => log(`dependencies: still installing (${seconds(since)})`), 10_000);
   const inNpm = process.env.npm_execpath?.endsWith('.js') === true;
   const [command, first] = inNpm ? [process.execPath, [process.env.npm_execpath]] : ['npm', []];
-  // Our Node and its `node` package are newer than the installed one: npm's words about that are noise.
+  // The log level hides npm's warnings about an old system Node.js, which the project does not run on.
   const args = [...first, 'ci', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
   // An outer `npm install --global` or `npm pack --dry-run` passes its flags down through the environment.
   args.push('--global=false', '--location=project', '--dry-run=false');
@@ -130,7 +130,7 @@ async function install() {
   log(`dependencies: installed (${seconds(since)})`);
 }
 
-/** One install at a time: two `npm ci` in one folder delete each other's files. Outlives no process. */
+/** Serializes installs, because two `npm ci` runs delete each other's files. A stale lock is taken over. */
 async function takeInstallLock() {
   const name = `windlass-install-${createHash('sha256').update(root).digest('hex').slice(0, 12)}`;
   const file = path.join(tmpdir(), name);
@@ -141,7 +141,7 @@ async function takeInstallLock() {
     } catch (error) {
       if (error.code !== 'EEXIST') throw error;
     }
-    if (!holderLives(file)) {
+    if (!isHolderAlive(file)) {
       rmSync(file, { force: true });
       continue;
     }
@@ -150,9 +150,9 @@ async function takeInstallLock() {
   }
 }
 
-function holderLives(file) {
+function isHolderAlive(file) {
   try {
-    // Empty for the moment between its making and its writing.
+    // The file is briefly empty between its creation and the write of the pid.
     return isAlive(Number(readFileSync(file, 'utf8')) || process.pid);
   } catch {
     return false;
@@ -168,7 +168,7 @@ export function isAlive(pid) {
   }
 }
 
-/** A failed set-up whose own words are already on the terminal. */
+/** An expected failure, which `main` prints without a stack trace. */
 export class SetUpError extends Error {
   constructor(message, exitCode) {
     super(message);
@@ -186,7 +186,7 @@ export async function ensureImages(...names) {
   if (code !== 0) throw new SetUpError('images: not ready', code);
 }
 
-/** Runs a script's work and ends the process with the exit code that it returns. */
+/** Runs a script and uses its result as the exit code. */
 export async function main(work) {
   try {
     process.exitCode = await work();
@@ -197,7 +197,7 @@ export async function main(work) {
   }
 }
 
-/** A folder for one run's files, outside the repository. */
+/** Creates a temporary folder for this process, outside the repository. */
 export function scratchFolder(name) {
   const folder = path.join(tmpdir(), `windlass-${name}-${process.pid}`);
   mkdirSync(folder, { recursive: true });

@@ -3,22 +3,22 @@
 import { ensureDependencies, ensureEngine, ensureImages, log, main, root, run, userFolder } from './set-up.mjs';
 
 const split = process.argv.indexOf('--');
-const words = process.argv.slice(2, split);
+const options = process.argv.slice(2, split);
 const [command, ...args] = process.argv.slice(split + 1);
 let cwd = root;
 const needs = new Set();
-let wrong = split === -1 || command === undefined;
-for (let at = 0; at < words.length && !wrong; at += 1) {
-  const word = words[at];
-  if (word === 'engine' || word === 'images') needs.add(word);
-  else if (word === '--cwd' && ['user', 'root'].includes(words[at + 1])) {
-    at += 1;
-    if (words[at] === 'user') cwd = userFolder();
-  } else wrong = true;
+let isInvalid = split === -1 || command === undefined;
+for (let index = 0; index < options.length && !isInvalid; index += 1) {
+  const option = options[index];
+  if (option === 'engine' || option === 'images') needs.add(option);
+  else if (option === '--cwd' && ['user', 'root'].includes(options[index + 1])) {
+    index += 1;
+    if (options[index] === 'user') cwd = userFolder();
+  } else isInvalid = true;
 }
 
 await main(async () => {
-  if (wrong) {
+  if (isInvalid) {
     log('usage: node scripts/with-setup.mjs [engine] [images] [--cwd user|root] -- COMMAND ARGS');
     return 2;
   }
