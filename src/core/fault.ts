@@ -218,7 +218,7 @@ export const FAULTS = {
   },
   PAYLOAD_NO_SPACE: {
     retry: 'retry',
-    help: 'free up space on that disk; a restore needs room for both the restored data and the previous data, which is kept for a while',
+    help: 'free up space on that disk; a restore needs space for both the restored data and the previous data, which is kept for a while',
   },
   PAYLOAD_EXISTS: {
     retry: 'person',

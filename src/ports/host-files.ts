@@ -29,7 +29,7 @@ export interface HostEntry {
 export interface HostFiles {
   /** A directory laid out like the repository, typically the old checkout. */
   readonly overlay: string | null;
-  /** Where `read` may read, including the overlay. */
+  /** The directories that `read` may access, including the overlay. */
   readonly allowedDirectories: readonly string[];
   /** Follows links. Null means only that the path does not exist. */
   stat(path: string): Promise<HostFileStat | null>;

@@ -51,8 +51,8 @@ describe('drift', () => {
 
   it('is never healed by a step that touches data', () => {
     const run = {
-      house: { store: {}, clock: {}, settings: {}, files: {}, runtime: {}, source: {} },
-      judged: new Map(),
+      deps: { store: {}, clock: {}, settings: {}, files: {}, engine: {}, source: {} },
+      stacks: new Map(),
     } as unknown as DeployRun;
     expect(deploySteps(run).map((step) => step.touches)).not.toContain('data');
   });

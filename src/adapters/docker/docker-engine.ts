@@ -1,4 +1,4 @@
-// DockerEngine implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
+// Implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';

@@ -78,19 +78,26 @@ export function diffStack(input: DiffInput): StackDiff {
   for (const network of desired.networks) {
     if (network.external) continue;
     const id = context.network.idByName.get(network.name);
-    for (const outsider of index.observed.containers)
-      if (outsider.project === '' && outsider.networks.some((net) => net.id === id && id !== undefined))
-        warnings.push(`container ${outsider.name} belongs to no project but is connected to network ${network.name}`);
+    for (const externalContainer of index.observed.containers)
+      if (
+        externalContainer.project === '' &&
+        externalContainer.networks.some((net) => net.id === id && id !== undefined)
+      )
+        warnings.push(
+          `container ${externalContainer.name} belongs to no project but is connected to network ${network.name}`,
+        );
   }
 
   const declaredNetworks = new Set(desired.networks.map((network) => network.name));
   for (const network of index.networks.get(desired.project) ?? []) {
     if (declaredNetworks.has(network.name)) continue;
-    const outsider = index.observed.containers.find(
+    const externalContainer = index.observed.containers.find(
       (container) => container.project !== desired.project && container.networks.some((net) => net.id === network.id),
     );
-    if (outsider)
-      warnings.push(`network ${network.name} is no longer declared, but is kept because ${outsider.name} uses it`);
+    if (externalContainer)
+      warnings.push(
+        `network ${network.name} is no longer declared, but is kept because ${externalContainer.name} uses it`,
+      );
     else add('remove-network', 'network-removed', { name: network.name, id: network.id });
   }
 

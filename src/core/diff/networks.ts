@@ -38,12 +38,12 @@ export function diffNetworks(
     else if (best.configHash !== '' && network.hash !== '' && best.configHash !== network.hash)
       changed.add(network.name);
     else if (best.internal !== network.internal) {
-      const outsider = index.observed.containers.find(
+      const externalContainer = index.observed.containers.find(
         (container) => container.project !== desired.project && container.networks.some((net) => net.id === best.id),
       );
-      if (outsider)
+      if (externalContainer)
         warnings.push(
-          `network ${network.name} was recreated manually with different options, but is kept because ${outsider.name} uses it`,
+          `network ${network.name} was recreated manually with different options, but is kept because ${externalContainer.name} uses it`,
         );
       else {
         altered.add(network.name);

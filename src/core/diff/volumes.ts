@@ -44,10 +44,10 @@ export function findReplacedVolumes(desired: Desired, index: ObservedIndex, cont
         const wanted = service.volumeAt?.[mount.destination];
         if (mount.kind !== 'volume' || wanted === undefined || wanted === mount.name || restored.has(wanted)) continue;
         if (index.volumes.get(mount.name)?.project !== desired.project) continue;
-        const left = `volume ${mount.name} with the data of ${service.name} (${mount.destination}) is left behind`;
+        const warning = `volume ${mount.name} with the data of ${service.name} (${mount.destination}) is left behind`;
         if (index.volumes.has(wanted) || external.has(wanted))
-          takesOver.add(`${left}; ${service.name} gets the existing volume ${wanted}`);
-        else leaves.add(`${left}; ${service.name} gets the empty volume ${wanted}`);
+          takesOver.add(`${warning}; ${service.name} gets the existing volume ${wanted}`);
+        else leaves.add(`${warning}; ${service.name} gets the empty volume ${wanted}`);
       }
     }
   return { leaves: [...leaves], takesOver: [...takesOver] };

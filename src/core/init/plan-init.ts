@@ -1,4 +1,4 @@
-// Plans `windlass init` for a repository that already has Compose projects: the files to write and what to tell the operator.
+// Plans `windlass init` for a repository that already has Compose projects: the files to write and the notes to print.
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import { matchGlobs } from '../spec/glob.ts';
 import { basename, dirname, join } from '../spec/repository-path.ts';
@@ -30,7 +30,7 @@ export interface InitReport {
   readonly duplicates: readonly DuplicateName[];
   readonly missing: readonly MissingValue[];
   readonly unsupported: readonly UnsupportedField[];
-  /** With any of these, nothing may be written: project names would be guesses. */
+  /** Nothing may be written if there is an error, because the project names would be guesses. */
   readonly errors: readonly Diagnostic[];
 }
 

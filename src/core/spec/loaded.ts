@@ -129,7 +129,7 @@ export interface LoadedFleet {
 
 export interface DeployedStack {
   readonly name: string;
-  /** Its project directory as a repository path. */
+  /** The project directory, as a repository path. */
   readonly directory: string;
   /** Deployed from an archive by a restore, clone or move. */
   readonly isFromArchive: boolean;

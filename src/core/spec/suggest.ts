@@ -10,7 +10,7 @@ export function editDistance(from: string, to: string, limit: number): number {
   let last = Array.from({ length: to.length + 1 }, (_, column) => column);
   for (let row = 1; row <= from.length; row++) {
     const next = [row];
-    let least = row;
+    let rowMinimum = row;
     for (let column = 1; column <= to.length; column++) {
       const same = from[row - 1] === to[column - 1];
       let cost = Math.min(
@@ -21,9 +21,9 @@ export function editDistance(from: string, to: string, limit: number): number {
       if (row > 1 && column > 1 && from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1])
         cost = Math.min(cost, (before[column - 2] ?? 0) + 1);
       next.push(cost);
-      least = Math.min(least, cost);
+      rowMinimum = Math.min(rowMinimum, cost);
     }
-    if (least > limit) return limit + 1;
+    if (rowMinimum > limit) return limit + 1;
     before = last;
     last = next;
   }

@@ -181,6 +181,6 @@ export const formatUnset = ({ unset }: Pick<Desired, 'unset'>): string | null =>
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {
   readonly text: string;
-  /** For `configs` and `secrets` that take their content from a variable: Compose does not put it into the text. */
+  /** The variables that `configs` and `secrets` take their content from. Compose's output omits their values. */
   readonly environment?: Readonly<Record<string, string>>;
 }

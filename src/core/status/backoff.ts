@@ -6,7 +6,7 @@ interface BackoffRange {
 }
 
 const DEFAULT_BACKOFF: BackoffRange = { firstMs: 1_000, capMs: 5 * 60_000 };
-/** For work whose attempts disrupt the stack, such as a backup that stops services. */
+/** The backoff for work that disrupts the stack, such as a backup that stops services. */
 export const DISRUPTIVE_BACKOFF: BackoffRange = { firstMs: 60_000, capMs: 60 * 60_000 };
 /** The largest deviation in either direction, as a fraction of the delay. */
 const JITTER = 0.2;

@@ -20,7 +20,7 @@ const cache = new WeakMap<
 >();
 
 /** A diagnostic whose file position has not been looked up yet. */
-type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly spot: HookField };
+type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly location: HookField };
 
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function validateHooks(
@@ -61,8 +61,8 @@ export async function validateHookReferences(
       ),
     ),
   );
-  const located = diagnostics.map(async ({ spot, where, ...diagnostic }): Promise<Diagnostic> => {
-    const place = await locateHookField(deps, stack, snapshot, spot);
+  const located = diagnostics.map(async ({ location, where, ...diagnostic }): Promise<Diagnostic> => {
+    const place = await locateHookField(deps, stack, snapshot, location);
     return place === null
       ? { ...diagnostic, summary: `${where}: ${diagnostic.summary}`, place: stack.place, stack: stack.name }
       : { ...diagnostic, place, stack: stack.name };
@@ -83,11 +83,11 @@ function validateAction(
   const checkService = (
     service: string,
     validNames: readonly string[],
-    spot: HookField,
+    location: HookField,
     level: Diagnostic['severity'],
   ): void => {
     if (!validNames.includes(service))
-      diagnostics.push({ ...unknownServiceDiagnostic(service, validNames, undefined, level), spot });
+      diagnostics.push({ ...unknownServiceDiagnostic(service, validNames, undefined, level), location });
   };
   const locateInAction = (path: HookField['path'], of: HookField['of'] = 'value'): HookField => ({
     in: 'action',
@@ -102,8 +102,8 @@ function validateAction(
   switch (action.kind) {
     case 'scale':
       for (const [service, target] of Object.entries(action.targets)) {
-        const spot = locateInAction(['scale', service], 'key');
-        checkService(service, allServices, spot, severity);
+        const location = locateInAction(['scale', service], 'key');
+        checkService(service, allServices, location, severity);
         if (typeof target === 'number' && target > 0 && isOneShot(service, desired, applied) === true)
           diagnostics.push({
             severity: 'error',
@@ -111,7 +111,7 @@ function validateAction(
             summary: `\`${service}\` is a one-shot service: scaling it to ${target} would run it again`,
             detail: 'expected 0, "ref+hook://previous" or a service that keeps running',
             help: 'use a job for work that must run again',
-            spot,
+            location,
           });
       }
       break;
@@ -125,11 +125,11 @@ function validateAction(
       break;
     case 'job': {
       const { job } = action;
-      const spot: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
-      if (job.context === 'exec') checkService(job.service, allServices, spot, severity);
+      const location: HookField = { in: 'job', job: job.name, path: ['service'], of: 'value' };
+      if (job.context === 'exec') checkService(job.service, allServices, location, severity);
       // A job container is created from the new revision, so its service must exist there.
       if (job.context === 'container') {
-        if (job.service !== null) checkService(job.service, services, spot, 'error');
+        if (job.service !== null) checkService(job.service, services, location, 'error');
         diagnostics.push(...validateJobResources(job, desired));
       }
       break;
@@ -162,7 +162,7 @@ function validateJobResources(job: ContainerJob, desired: Desired): readonly Unl
       summary: `unknown ${kind} \`${name}\``,
       detail: declared.length > 0 ? `expected one of ${formatNameList(declared)}` : `the project declares no ${kind}s`,
       ...didYouMean(name, declared),
-      spot: { in: 'job', job: job.name, path: [`${kind}s`, index], of: 'value' },
+      location: { in: 'job', job: job.name, path: [`${kind}s`, index], of: 'value' },
     });
   };
   const networks = desired.networks.map((network) => network.key);

@@ -34,7 +34,7 @@ export async function rememberOverlay(deps: Dependencies): Promise<void> {
   else deps.store.putValue(OVERLAY_KEY, pin);
 }
 
-/** For a run that may deploy nothing. A mistyped overlay must not replace the one that stacks are running on. */
+/** Stores the overlay in a run that may deploy nothing. A mistyped one must not replace the overlay that stacks use. */
 export async function rememberOverlayIfSafe(deps: Dependencies): Promise<void> {
   const { store, hostFiles } = deps;
   if (hostFiles.overlay === storedOverlay(store)) return;

@@ -23,7 +23,7 @@ export function filesToWrite(stack: Pick<LoadedStack, 'files'>): readonly FileTo
   return stack.files.flatMap(({ mode, ...entry }) => (mode === '160000' ? [] : [{ ...entry, mode }]));
 }
 
-/** `path` relative to `directory`, or null if it lies outside. Both must be absolute and normalized. */
+/** `path` relative to `directory`, or null if it is outside. Both must be absolute and normalized. */
 export function pathWithin(directory: string, path: string): string | null {
   if (path === directory) return '';
   return path.startsWith(`${directory}/`) ? path.slice(directory.length + 1).replace(/\/+$/, '') : null;

@@ -104,7 +104,7 @@ class MountPlanner {
         if (file.oid === null && file.subpath !== '' && !volume.read_only && !this.#decrypts(service))
           this.#block(
             file,
-            `is encrypted and lies in a host folder that a container can write to`,
+            `is encrypted and is in a host folder that a container can write to`,
             'mount the folder with `:ro`, or set `x-windlass.decrypt` of the service to `true` or `false`',
           );
         else binds.push({ service, declaredTarget, target, source: await this.#add(source, file) });
@@ -145,11 +145,7 @@ class MountPlanner {
       const source = unescapeDollars(definition.file);
       for (const file of await findEncrypted(this.#resolution, source)) {
         if (file.subpath !== '')
-          this.#block(
-            file,
-            `is encrypted and lies in the folder ${section}.${name}`,
-            'mount the folder under `volumes`',
-          );
+          this.#block(file, `is encrypted and is in the folder ${section}.${name}`, 'mount the folder under `volumes`');
         else if (wantsPlaintext.includes(false))
           this.#block(
             file,

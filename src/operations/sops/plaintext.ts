@@ -1,4 +1,4 @@
-// Keeps the plaintext of a stack's mounted SOPS files on disk. It lies beside the stack's tree and not in it, so that
+// Keeps the plaintext of a stack's mounted SOPS files on disk. It is beside the stack's tree and not in it, so that
 // archives, build contexts and other mounts only ever see ciphertext.
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';

@@ -16,7 +16,7 @@ import { escapeGoJson } from '../secrets/token.ts';
 
 export interface DecryptedBind {
   readonly service: string;
-  /** The target of the declared mount. It equals `target` unless the file lies in a mounted folder. */
+  /** The target of the declared mount. It equals `target` unless the file is in a mounted folder. */
   readonly declaredTarget: string;
   readonly source: string;
   readonly target: string;

@@ -5,7 +5,7 @@ import { listDeclaredMounts } from './mount-targets.ts';
 export interface UsedPath {
   readonly kind: 'bind' | 'secret' | 'config' | 'context' | 'dockerfile';
   readonly path: string;
-  /** For messages, such as `service "web"`. */
+  /** Names the user of the path in messages, such as `service "web"`. */
   readonly user: string;
   /** For a bind mount, the path in the container, or the key of the volume that uses the path as its `device`. */
   readonly target?: string;

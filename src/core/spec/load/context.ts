@@ -21,7 +21,7 @@ export interface Document<K extends Kind> extends Checked<K> {
   readonly file: string;
   /** Null if the file could not be read. */
   readonly text: string | null;
-  /** Its `vars`, with the source text for every value that YAML would change, such as `1.10`. */
+  /** The stack's `vars`, with the source text for every value that YAML would change, such as `1.10`. */
   readonly writtenVars: Readonly<Record<string, unknown>>;
 }
 

@@ -18,11 +18,12 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
   const { tree } = ctx;
   const declared = new Set(declarations.map(({ name }) => name));
   const hidden = new Map<string, Diagnostic>();
-  const kindOf = (path: string): string => (tree.entry(path)?.mode === '160000' ? 'a submodule' : 'a symbolic link');
+  const describeEntry = (path: string): string =>
+    tree.entry(path)?.mode === '160000' ? 'a submodule' : 'a symbolic link';
   const refuse = (name: string, path: string): Diagnostic => ({
     severity: 'error',
     code: 'TREE_REFUSED',
-    summary: `the stack \`${name}\` cannot be read: ${path} is ${kindOf(path)}`,
+    summary: `the stack \`${name}\` cannot be read: ${path} is ${describeEntry(path)}`,
     detail: 'Windlass does not look for stacks in submodules or linked folders; running containers are left alone',
     help: HELP,
     place: wholeFile(path),
@@ -53,7 +54,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
     const name = normaliseName(basename(path));
     const isMeantAsStack = isStackFolder(path) || globs.includes(path) || globs.includes(`${path}/`);
     if (mode === '160000' && isMeantAsStack && name !== '' && !declared.has(name)) hidden.set(name, refuse(name, path));
-    else reportSkipped(ctx, path, `it is ${kindOf(path)}`, `if it holds a stack, ${HELP}`);
+    else reportSkipped(ctx, path, `it is ${describeEntry(path)}`, `if it holds a stack, ${HELP}`);
   }
   return [...hidden].map(([name, diagnostic]) => ({
     name,

@@ -54,11 +54,11 @@ async function checkImages(
   run: DeployRun,
   ctx: StepContext,
   stack: string,
-): Promise<{ judged: EvaluatedStack; needs: RequiredImages }> {
+): Promise<{ evaluated: EvaluatedStack; needs: RequiredImages }> {
   const evaluated = await getEvaluation(run, ctx, stack);
   const index = ctx.fresh ? await run.ctx.observer.observe('known') : evaluated.index;
   return {
-    judged: evaluated,
+    evaluated,
     needs: listRequiredImages(evaluated, index, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
   };
 }
@@ -85,7 +85,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
       return toCheckResult(needs.pull.map((image) => `pull ${image}`));
     },
     async execute(ctx, { payload }) {
-      const { judged: evaluated, needs } = await checkImages(run, ctx, payload.stack);
+      const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const image of needs.pull) {
@@ -114,7 +114,7 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
       return toCheckResult(needs.build.map((service) => `build ${service.image}`));
     },
     async execute(ctx, { payload }) {
-      const { judged: evaluated, needs } = await checkImages(run, ctx, payload.stack);
+      const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const { desired } = evaluated.resolved;
       const release = await run.worker?.acquire(ctx.signal);
       try {

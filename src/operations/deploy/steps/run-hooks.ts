@@ -18,7 +18,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
   const loadDuePhases = async (ctx: Parameters<typeof getEvaluation>[1], name: string) => {
     // The due phases depend on the stored attempt, so there is no need to observe the engine again.
     const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, name);
-    return { judged: evaluated, phases: findDuePhases(evaluated, store.attempt(name))[when] };
+    return { evaluated, phases: findDuePhases(evaluated, store.attempt(name))[when] };
   };
   /** The summaries of the phases that ran, by stack name. */
   const summaries = new Map<string, string[]>();
@@ -28,7 +28,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     touches: 'runtime',
     applicable: () => true,
     async check(ctx, { payload }) {
-      const { judged: evaluated, phases } = await loadDuePhases(ctx, payload.stack);
+      const { evaluated, phases } = await loadDuePhases(ctx, payload.stack);
       const lines = phases.flatMap((phase) =>
         renderPhaseActions(evaluated.stack, evaluated.snapshot, phase).actions.map(
           (action) => `${phase}: ${describeAction(action)}`,
@@ -38,7 +38,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
-      const { judged: evaluated, phases } = await loadDuePhases(ctx, name);
+      const { evaluated, phases } = await loadDuePhases(ctx, name);
       for (const phase of phases) {
         ctx.signal.throwIfAborted();
         const attempt = store.attempt(name);

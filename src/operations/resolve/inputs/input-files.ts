@@ -74,7 +74,7 @@ export async function readInputFile(
   return file;
 }
 
-/** For a tracked path that the project uses but that the loader did not add to its files. */
+/** Describes a tracked path that the project uses but that the loader did not add to its files. */
 export const describeUntraced = (path: string): { code: string; summary: string; help: string } => ({
   code: 'REFERENCE_MISSING',
   summary: `${path || 'the repository root'} is used through a variable whose value is not known when the repository is loaded`,
