@@ -23,29 +23,15 @@ import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
 import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
-import { isLocked, isLockedExclusively } from '../operations/leases.ts';
+import { isLocked, isLockedExclusively } from '../state/leases.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
 import { isInInventory, listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
-import {
-  formatResumedPhase,
-  listInterruptedStacks,
-  resumeInterruptedWork,
-} from '../operations/lifecycle/resume-interrupted.ts';
+import { formatResumedPhase, listInterruptedStacks, resumeInterruptedWork } from '../operations/lifecycle/resume-interrupted.ts';
 import { uninstall } from '../operations/lifecycle/uninstall.ts';
-import {
-  findCurrentHold,
-  findPendingRestoreHold,
-  NO_PENDING_RESTORES,
-  type PendingRestores,
-  updateRestoreHolds,
-} from '../operations/reconcile/current-hold.ts';
-import {
-  type EvaluatedStack,
-  listChangedStacks,
-  type StackEvaluation,
-} from '../operations/reconcile/evaluated-stack.ts';
+import { findCurrentHold, findPendingRestoreHold, NO_PENDING_RESTORES, type PendingRestores, updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
+import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { findHandovers, type Handover } from '../operations/reconcile/handover.ts';
 import type { OutgoingStacks } from '../operations/reconcile/port-and-name-conflicts.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
@@ -55,13 +41,7 @@ import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
 import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
 import { removeExpiredData } from '../operations/restore/retained-data.ts';
-import {
-  acceptedKey,
-  acceptRevision,
-  checkAncestry,
-  readRewrittenTip,
-  recordRewrittenTip,
-} from '../operations/source/accept-revision.ts';
+import { acceptedKey, acceptRevision, checkAncestry, readRewrittenTip, recordRewrittenTip } from '../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { checkRevisionSignatures, getRevisionVerification } from '../operations/source/verify-revision.ts';
 import { ReconcileTriggers } from '../state/reconcile-triggers.ts';

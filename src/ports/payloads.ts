@@ -57,6 +57,11 @@ export interface WritePayloadOptions {
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
     Partial<Pick<PayloadRecord, 'format'>>;
+  /**
+   * Called before the target is filled, and before a failed write removes it. It throws if another process may have
+   * created its own target of that name since, which is then left alone.
+   */
+  readonly assertOwnership?: () => void;
 }
 
 export interface PayloadWritten {

@@ -8,7 +8,7 @@ import { Fault } from '../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
-import { leaseName } from '../../src/operations/leases.ts';
+import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';

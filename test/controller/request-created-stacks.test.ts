@@ -8,7 +8,7 @@ import type { Purge } from '../../src/core/spec/kinds/request.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
-import { leaseName } from '../../src/operations/leases.ts';
+import { leaseName } from '../../src/state/stack-lease.ts';
 import { holdUnrestoredStacks } from '../../src/operations/requests/pending-restores.ts';
 import { planPurge, purge } from '../../src/operations/requests/purge.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';

@@ -249,6 +249,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
         );
       }
+      writeOptions.assertOwnership?.();
       const hasTrustedAttributes = summary.holds.trustedAttributes;
       const bytes = streamValidatedTar(open, target, writeOptions);
       await transport.write(location, bytes, { signal, root: summary.root, hasTrustedAttributes });
@@ -274,6 +275,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       return { way: transport.kind, verifiedBy: isSameTar ? 'bytes' : 'content', notRestored };
     } catch (error) {
       const fault = mapPayloadError(error, signal);
+      writeOptions.assertOwnership?.();
       const undoError = undo === null ? null : await undo().then(() => null, getErrorMessage);
       if (undoError === null || !(fault instanceof Fault)) throw fault;
       throw new Fault(fault.code, `${fault.message}; the partly restored data could not be removed: ${undoError}`, {

@@ -8,7 +8,6 @@ import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
 import { type HookPreview, previewHooks } from '../../operations/hooks/due-phases.ts';
 import { previewUninstall } from '../../operations/hooks/load-revision.ts';
 import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
-import { isLocked } from '../../operations/leases.ts';
 import { listInventory, listUndeclared } from '../../operations/lifecycle/inventory.ts';
 import { type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
@@ -23,6 +22,7 @@ import { findHandovers, type Handover } from '../../operations/reconcile/handove
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { isLocked } from '../../state/leases.ts';
 import { checkSnapshot, fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
 

@@ -5,13 +5,13 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
-import { isLocked } from '../../operations/leases.ts';
 import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undeclared-status.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
 import { getIdleOutcome, updateStackStatus } from '../../operations/reconcile/update-status.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../../operations/source/verify-revision.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { PlanView } from './plan.ts';
 
 /**

@@ -5,7 +5,7 @@ import type { RunRecord } from '../../core/status/event.ts';
 import { REQUEST_INTENT_PREFIX } from '../../operations/archive/catalog.ts';
 import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isLocked } from '../../operations/leases.ts';
+import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 

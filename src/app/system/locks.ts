@@ -1,7 +1,7 @@
 // Lists and breaks leases.
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { leaseName } from '../../operations/leases.ts';
+import { leaseName } from '../../state/stack-lease.ts';
 
 /**
  * Breaks a stack's lease, or returns false if it has none. Without `force`, throws LOCK_HELD if the owner may still

@@ -18,13 +18,14 @@ import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { acquireLeases } from '../leases.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
 import { backupDurationKey, formatBackupRunMessage, lastBackupKey } from './backup-record.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';
 import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
+import { withLeases } from '../with-leases.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -58,15 +59,12 @@ export async function backup(ctx: OperationContext, stack: string, options: Back
   const { deps } = ctx;
   const applied = deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
-  const leases = options.isNested ? null : acquireLeases(deps, [stack], undefined, { exclusive: true });
-  try {
+  return withLeases(deps, options.isNested ? [] : [stack], { signal: options.signal, exclusive: true }, (signal) => {
     const move = getActiveMove(ctx, stack);
     if (move !== null && move !== options.move)
       throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
-    return await runBackup(ctx, applied, options);
-  } finally {
-    leases?.release();
-  }
+    return runBackup(ctx, applied, { ...options, signal });
+  });
 }
 
 async function runBackup(ctx: OperationContext, applied: Applied, options: BackupOptions): Promise<BackupResult> {
@@ -239,6 +237,8 @@ async function writeArchive(
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
       note(`volume ${key} is stored outside Docker: this archive can only be restored under another stack name`);
     const { bytes } = encodeManifest(manifest);
+    // Another holder of the lease may have restarted the services while their data was being read.
+    assertLeasesHeld();
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
     note(`archive ${archive}`);
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));

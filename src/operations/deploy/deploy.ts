@@ -12,12 +12,12 @@ import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
 import type { OperationContext } from '../context.ts';
 import { determineDeployOperation } from '../hooks/due-phases.ts';
-import { acquireLeases } from '../leases.ts';
 import { isInInventory, markInstalling } from '../lifecycle/inventory.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { findHandovers } from '../reconcile/handover.ts';
 import { saveRunResult } from '../unsaved-run-results.ts';
+import { withLeases } from '../with-leases.ts';
 import { planDeploy } from './deploy-plan.ts';
 import { createSupersededFault, type DeployRun } from './deploy-run.ts';
 import { revertProjectFiles } from './revert-files.ts';
@@ -62,6 +62,15 @@ export interface DeployOutcome {
 
 /** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
+  const names = options.dryRun ? [] : options.stacks.map((evaluated) => evaluated.name);
+  // Only a restore deploys under a lease that it already holds.
+  const outermost = options.operation !== 'restore';
+  return withLeases(options.ctx.deps, names, { signal: options.signal, outermost }, (signal) =>
+    runDeploy({ ...options, signal }),
+  );
+}
+
+async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { ctx, stacks } = options;
   const { deps } = ctx;
   const { store, clock } = deps;
@@ -140,15 +149,6 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
       }
     },
   };
-  const leases = options.dryRun
-    ? null
-    : acquireLeases(
-        deps,
-        stacks.map((evaluated) => evaluated.name),
-        undefined,
-        // Only a restore deploys under a lease that it already holds.
-        { outermost: options.operation !== 'restore' },
-      );
   try {
     await execWithConfirm(Plan.fromData(plan.data, { steps: deploySteps(run) }), {
       planId: id,
@@ -180,13 +180,9 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
     wasCancelled = error instanceof CancelledError && !options.dryRun;
     if (error instanceof DeclinedError || (failures.size === 0 && !wasCancelled)) throw error;
   } finally {
-    try {
-      // A restore uses other folders and does its own rollback.
-      const keepsFiles = options.dryRun || options.operation === 'restore';
-      if (!keepsFiles) for (const stack of failures.keys()) await revertProjectFiles(run, stack);
-    } finally {
-      leases?.release();
-    }
+    // A restore uses other folders and does its own rollback.
+    const keepsFiles = options.dryRun || options.operation === 'restore';
+    if (!keepsFiles) for (const stack of failures.keys()) await revertProjectFiles(run, stack);
   }
   const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
   if (wasCancelled)

@@ -6,11 +6,11 @@ import { stackNotDeployedFault, unknownStackFault } from '../../core/spec/unknow
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../context.ts';
-import { acquireLeases } from '../leases.ts';
 import { isInInventory } from '../lifecycle/inventory.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { withLeases } from '../with-leases.ts';
 import { computeHooksDigest } from './hooks-digest.ts';
 import { type HookSubject, tryLoadDeployedSubject } from './load-revision.ts';
 import { resumeInterruptedHooks } from './resume-interrupted.ts';
@@ -39,12 +39,11 @@ export async function runHookManually(
   if (!isInInventory(store, name)) throw stackNotDeployedFault(name);
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
   if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
-  const leases = acquireLeases(deps, [name]);
-  try {
-    await resumeInterruptedHooks(ctx, [name], options);
+  return withLeases(deps, [name], { signal: options.signal }, async (signal) => {
+    await resumeInterruptedHooks(ctx, [name], { ...options, signal });
     const subject = applied
-      ? await loadSubject(ctx, applied, snapshot, options.signal)
-      : await resolveDeclaredSubject(ctx, declared!, snapshot, options.signal, true);
+      ? await loadSubject(ctx, applied, snapshot, signal)
+      : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);
     const run: RunRecord = {
       id: clock.id(),
       stack: name,
@@ -64,7 +63,7 @@ export async function runHookManually(
     let result: Awaited<ReturnType<typeof runPhase>>;
     try {
       const identity = { operation: 'by-hand', phase, attempt: run.startedAtMs };
-      result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, options);
+      result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, { ...options, signal });
     } catch (error) {
       finishRun('failed', asFault(error, 'HOOK_FAILED').message, []);
       throw error;
@@ -79,9 +78,7 @@ export async function runHookManually(
     clearHookRun(ctx, result);
     if (result.fault) throw result.fault;
     return record;
-  } finally {
-    leases.release();
-  }
+  });
 }
 
 /**

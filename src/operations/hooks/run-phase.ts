@@ -5,6 +5,7 @@ import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
+import { bindToCurrentLeases } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import { getStacksDir } from '../resolve/paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
@@ -50,7 +51,7 @@ export async function runPhase(
     signal: options.signal,
   });
   stopIfSuspended();
-  const supersede = (): void => void handle.supersede(NEWER_REVISION_MESSAGE);
+  const supersede = bindToCurrentLeases(() => void handle.supersede(NEWER_REVISION_MESSAGE));
   options.superseded?.addEventListener('abort', supersede, { once: true });
   if (options.superseded?.aborted) supersede();
   try {

@@ -4,7 +4,7 @@ import { toHookResult } from '../../hooks/result.ts';
 import { createHookJournal } from '../../state/hook-journal.ts';
 import { getQuiesceCause, listQuiescedStacks } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { isLocked } from '../leases.ts';
+import { isLocked } from '../../state/leases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {

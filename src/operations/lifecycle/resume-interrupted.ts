@@ -5,7 +5,7 @@ import { listQuiescedStacks, unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
-import { acquireLeases } from '../leases.ts';
+import { withLeases } from '../with-leases.ts';
 
 /** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
 export const listInterruptedStacks = (ctx: OperationContext): readonly string[] => [
@@ -23,13 +23,10 @@ export async function resumeInterruptedWork(
   stack: string,
   { onResumed, ...options }: Options & { readonly onResumed: (phase: ResumedHookRun) => void },
 ): Promise<void> {
-  const leases = acquireLeases(ctx.deps, [stack], undefined, { outermost: true });
-  try {
-    for (const phase of await resumeInterruptedHooks(ctx, [stack], options)) onResumed(phase);
-    await unquiesceStack(ctx, stack, options.signal);
-  } finally {
-    leases.release();
-  }
+  await withLeases(ctx.deps, [stack], { signal: options.signal, outermost: true }, async (signal) => {
+    for (const phase of await resumeInterruptedHooks(ctx, [stack], { ...options, signal })) onResumed(phase);
+    await unquiesceStack(ctx, stack, signal);
+  });
 }
 
 export const formatResumedPhase = ({ outcome, state }: ResumedHookRun): string =>

@@ -11,10 +11,10 @@ import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
-import { acquireLeases } from '../leases.ts';
 import { selectActiveHold } from '../reconcile/active-holds.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { withReplicaCounts } from '../resolve/replica-counts.ts';
+import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
@@ -32,7 +32,7 @@ export async function scaleStack(
   replicas: ReadonlyMap<string, number>,
   signal: AbortSignal,
 ): Promise<readonly ScaledService[]> {
-  const { deps, observer } = ctx;
+  const { deps } = ctx;
   const { desired } = evaluated.resolved;
   // A Compose project of this name may exist without being managed by Windlass.
   if (!isInInventory(deps.store, evaluated.name)) throw stackNotDeployedFault(evaluated.name);
@@ -45,7 +45,19 @@ export async function scaleStack(
     );
   for (const [service, count] of replicas) assertScalable(evaluated, service, count);
 
-  const leases = acquireLeases(deps, [evaluated.name], undefined, { outermost: true });
+  return withLeases(deps, [evaluated.name], { signal, outermost: true }, (signal) =>
+    runScale(ctx, evaluated, replicas, signal),
+  );
+}
+
+async function runScale(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  replicas: ReadonlyMap<string, number>,
+  signal: AbortSignal,
+): Promise<readonly ScaledService[]> {
+  const { deps, observer } = ctx;
+  const { desired } = evaluated.resolved;
   const { store, clock } = deps;
   const revision = evaluated.snapshot.revision.commit;
   const scaled: ScaledService[] = [];
@@ -117,8 +129,6 @@ export async function scaleStack(
     const outcome = code === 'CANCELLED' || signal.aborted ? 'cancelled' : 'failed';
     saveRun({ endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
     throw error;
-  } finally {
-    leases.release();
   }
 }
 

@@ -11,9 +11,9 @@ import type { UpInput } from '../../ports/container-engine.ts';
 import { unquiesceStack, withQuiesceRecord } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { acquireLeases } from '../leases.ts';
 import { withReplicaCounts } from '../resolve/replica-counts.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
+import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';
 
 export type LifecycleAction = 'start' | 'stop' | 'restart';
@@ -41,8 +41,7 @@ export async function runLifecycleAction(
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
   // A Compose project of this name may exist without being managed by Windlass.
   if (!isInInventory(deps.store, stack)) throw stackNotDeployedFault(stack);
-  const leases = acquireLeases(deps, [stack], undefined, { outermost: true });
-  try {
+  return withLeases(deps, [stack], { signal, outermost: true }, async (signal) => {
     await resumeInterruptedHooks(ctx, [stack], { signal });
     await unquiesceStack(ctx, stack, signal);
     const applied = deps.store.applied(stack);
@@ -89,9 +88,7 @@ export async function runLifecycleAction(
       (container) => affected.includes(container.name) && compose.hooked.has(container.service),
     );
     return { containers: affected, unhooked: hasHooks ? compose.loadError : null };
-  } finally {
-    leases.release();
-  }
+  });
 }
 
 /** A container that shares another's namespaces must start after it and stop before it. */

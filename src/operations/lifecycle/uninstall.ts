@@ -14,9 +14,9 @@ import { trackUninstallPhases } from '../hooks/completed-phases.ts';
 import { tryLoadDeployedSubject } from '../hooks/load-revision.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { acquireLeases } from '../leases.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
+import { withLeases } from '../with-leases.ts';
 import { clearInstalling } from './inventory.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
@@ -26,13 +26,20 @@ export async function uninstall(
   trigger: string,
   signal: AbortSignal,
 ): Promise<RunRecord> {
+  return withLeases(ctx.deps, [applied.stack], { signal, outermost: true }, (signal) =>
+    runUninstall(ctx, applied, trigger, signal),
+  );
+}
+
+async function runUninstall(
+  ctx: OperationContext,
+  applied: Applied,
+  trigger: string,
+  signal: AbortSignal,
+): Promise<RunRecord> {
   const { deps, observer } = ctx;
   const { engine, store, clock } = deps;
-  const leases = acquireLeases(deps, [applied.stack], undefined, { outermost: true });
-  const index = await observer.observe('known').catch((error) => {
-    leases.release();
-    throw error;
-  });
+  const index = await observer.observe('known');
   let serviceFiles: Written = {};
   const hooks: HookRecord[] = [];
   const record: RunRecord = {
@@ -81,8 +88,6 @@ export async function uninstall(
     const message = deps.redact(fault.message);
     store.putRun({ ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'failed', message });
     throw fault;
-  } finally {
-    leases.release();
   }
 
   function emitWarning(reason: string, message: string): void {

@@ -3,12 +3,13 @@
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { acquireLeases, isLocked } from '../leases.ts';
 import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
 import { editedKey } from '../reconcile/evaluator.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { withLeases } from '../with-leases.ts';
 import { type Conflict, findConflicts } from './conflicts.ts';
 import { listFileRoots } from './roots.ts';
 import { getSavedDir } from './tracked-files.ts';
@@ -38,8 +39,7 @@ export async function resolveConflicts(
   // A running controller may be healing the stack right now.
   for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isLocked(deps, name); waitedMs += LEASE_POLL_MS)
     await clock.sleep(LEASE_POLL_MS, signal);
-  const leases = acquireLeases(deps, [name], undefined, { outermost: true });
-  try {
+  return withLeases(deps, [name], { signal, outermost: true }, async () => {
     const resolutions: Resolution[] = [];
     for (const selected of await selectFiles(deps, subject, paths)) {
       const { directory, path } = selected;
@@ -58,9 +58,7 @@ export async function resolveConflicts(
       });
     }
     return resolutions;
-  } finally {
-    leases.release();
-  }
+  });
 }
 
 function requireEvaluated(evaluation: StackEvaluation): EvaluatedStack {

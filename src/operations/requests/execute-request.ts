@@ -7,24 +7,15 @@ import type { RequestEvaluation } from '../../core/trust/request/request-evaluat
 import type { Receipt } from '../../ports/ledger.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { OperationContext } from '../context.ts';
-import { acquireLeases } from '../leases.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { holdUnrestoredStacks, intentKey, listRequestTargets } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
-import {
-  computeOperationDigest,
-  describeOperationChanges,
-  executeRequestOperation,
-  findConflictingRecord,
-  getOperationStack,
-  listOperationLeases,
-  listOperationStacks,
-  listRestoreTargets,
-  planRequestOperation,
-} from './request-operation.ts';
+import { computeOperationDigest, describeOperationChanges, executeRequestOperation, findConflictingRecord, getOperationStack, listOperationLeases, listOperationStacks, listRestoreTargets, planRequestOperation } from './request-operation.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
+import { runUnfenced } from '../../state/lease-scope.ts';
+import { withLeases } from '../with-leases.ts';
 
 /** These faults are transient: the request is retried instead of failed. */
 const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
@@ -67,31 +58,40 @@ export async function claimAndExecute(
     );
     return null;
   }
-  let leases: ReturnType<typeof acquireLeases>;
+  let hasStarted = false;
   try {
-    leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
+    return await withLeases(deps, listOperationLeases(work), { signal, outermost: true }, async (signal) => {
+      hasStarted = true;
+      const nowMs = clock.nowMs();
+      const claimed = advanceRequest(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
+      const { subject, nonces } = evaluated.evaluation;
+      const { effective } = trust.chain;
+      if (subject === null || effective === null)
+        throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
+      // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
+      store.putValue(intentKey(evaluated.id), work);
+      await storeDiscards(ctx, evaluated.id, request, signal);
+      const claimResult = trust.ledger.claim(
+        {
+          id: evaluated.id,
+          subject,
+          nonces,
+          tip: trust.tip,
+          policy: effective.sha256,
+          plan: digest,
+          claimedAtMs: nowMs,
+        },
+        claimed,
+        buildReceipt(trust, evaluated, digest, nowMs),
+      );
+      if (claimResult.kind === 'refused') return null;
+      return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log });
+    });
   } catch (error) {
-    recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
-    return null;
-  }
-  try {
-    const nowMs = clock.nowMs();
-    const claimed = advanceRequest(snapshot, ['CLAIM'], { atMs: nowMs, reason: 'claimed' });
-    const { subject, nonces } = evaluated.evaluation;
-    const { effective } = trust.chain;
-    if (subject === null || effective === null)
-      throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
-    // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
-    store.putValue(intentKey(evaluated.id), work);
-    await storeDiscards(ctx, evaluated.id, request, signal);
-    const claimResult = trust.ledger.claim(
-      { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest, claimedAtMs: nowMs },
-      claimed,
-      buildReceipt(trust, evaluated, digest, nowMs),
-    );
-    if (claimResult.kind === 'refused') return null;
-    return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log });
-  } catch (error) {
+    if (!hasStarted) {
+      recordWaiting(ctx, trust, snapshot, report, asFault(error, 'LOCK_HELD').message);
+      return null;
+    }
     // The request stays claimed, and resumes when the stack's lease is released.
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     try {
@@ -107,8 +107,6 @@ export async function claimAndExecute(
       // On a full disk the event cannot be written either. Report the original error.
     }
     throw error;
-  } finally {
-    leases.release();
   }
 }
 
@@ -162,7 +160,7 @@ async function executeClaimed(
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);
-    store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'failed', message });
+    runUnfenced(() => store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'failed', message }));
     // After a cancellation, an unreachable engine or a lease conflict, the next poll resumes the request. So it does
     // for a purge that could not store its progress, because a purge checks which volumes still exist.
     const shouldRetry =
@@ -247,18 +245,16 @@ export async function resumeClaimedRequests(
       (restore) => targets.includes(restore.plan.target) && isRestoreRunning(deps, restore.id),
     );
     if (isRestoring || targets.some(isBusy)) continue;
-    let leases: ReturnType<typeof acquireLeases> | null = null;
     try {
-      leases = acquireLeases(deps, listOperationLeases(work), undefined, { outermost: true });
-      isStale = true;
-      done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
+      await withLeases(deps, listOperationLeases(work), { signal, outermost: true }, async (signal) => {
+        isStale = true;
+        done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
+      });
     } catch (error) {
       if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;
       // Lease conflicts and engine outages are transient and are reported elsewhere.
       if (error.code !== 'LOCK_HELD' && error.code !== 'ENGINE_UNREACHABLE')
         log(redact(`error request ${snapshot.id}: ${error.message}; retrying at the next poll`));
-    } finally {
-      leases?.release();
     }
   }
   return { done, isStale: isStale || done.length > 0 };

@@ -3,6 +3,7 @@ import type { FaultCode } from '../../core/fault.ts';
 import { isTerminal, type RequestEvent, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { advanceRequest, applyEvaluation, createRequestSnapshot } from '../../core/request/transitions.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { intentKey } from './pending-restores.ts';
@@ -72,6 +73,8 @@ export function recordTransition(
   change: StateChange,
 ): RequestSnapshot {
   const updated = advanceRequest(snapshot, events, change);
+  // The next holder of a lost lease may already have finished the request.
+  assertLeasesHeld();
   trust.ledger.putSnapshot(updated);
   return updated;
 }

@@ -6,19 +6,13 @@ import type { Store } from '../../ports/store.ts';
 import { mergeGenerations, putGeneration, putRetainedData } from '../../state/data-generations.ts';
 import type { RestorePhase, RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
-import {
-  computeSyntheticId,
-  deleteSyntheticCommits,
-  putSyntheticCommit,
-  releaseRestorePins,
-} from '../../state/synthetic-commits.ts';
+import { computeSyntheticId, deleteSyntheticCommits, putSyntheticCommit, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
 import { needsWork, type OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { acquireLeases, type HeldLeases } from '../leases.ts';
 import { clearInstalling } from '../lifecycle/inventory.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
@@ -29,16 +23,12 @@ import { readCurrentFleet } from '../source/current-fleet.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { isInOverlay } from './plan/discards.ts';
-import {
-  createRestoreRecord,
-  getRestoreRecord,
-  listUnfinishedRestores,
-  restoreKey,
-  restorePin,
-} from './restore-record.ts';
+import { createRestoreRecord, getRestoreRecord, listUnfinishedRestores, restoreKey, restorePin } from './restore-record.ts';
 import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { RESTORE_GRACE_MS, safetyPin } from './retained-data.ts';
 import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
+import { withLeases } from '../with-leases.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -77,17 +67,12 @@ export async function restore(ctx: OperationContext, plan: RestorePlan, options:
   const id = options.id ?? clock.id();
   if (getRestoreRecord(ctx.deps, id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
   const volumes = await listProjectVolumes(ctx, plan.target);
-  // `first` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
-  const leases = acquireLeases(ctx.deps, listLeasedStacks(plan), () => {}, { outermost: true });
-  let record: RestoreRecord;
-  try {
-    record = createRestoreRecord(ctx.deps, id, plan, volumes);
+  // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
+  await withLeases(ctx.deps, listLeasedStacks(plan), { signal: options.signal, outermost: true }, (signal) => {
+    const record = createRestoreRecord(ctx.deps, id, plan, volumes);
     store.putValue(restoreKey(id), record);
-  } catch (error) {
-    leases.release();
-    throw error;
-  }
-  await new RestoreRun(ctx, record, leases, options).run();
+    return new RestoreRun(ctx, record, { ...options, signal }).run();
+  });
 }
 
 /** Completes or rolls back an interrupted restore. It does nothing if the restore has already ended. */
@@ -101,8 +86,9 @@ export async function resumeRestore(
   if (record.endedAtMs > 0) return;
   if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
-  const leases = acquireLeases(ctx.deps, listLeasedStacks(record.plan), () => {}, { outermost: true });
-  await new RestoreRun(ctx, record, leases, options).run();
+  await withLeases(ctx.deps, listLeasedStacks(record.plan), { signal: options.signal, outermost: true }, (signal) =>
+    new RestoreRun(ctx, record, { ...options, signal }).run(),
+  );
 }
 
 async function listProjectVolumes(ctx: OperationContext, project: string): Promise<readonly string[]> {
@@ -118,16 +104,14 @@ class RestoreRun {
   readonly #deps: Dependencies;
   readonly #options: RestoreOptions;
   readonly #plan: RestorePlan;
-  readonly #leases: HeldLeases;
   #record: RestoreRecord;
 
-  constructor(ctx: OperationContext, record: RestoreRecord, leases: HeldLeases, options: RestoreOptions) {
+  constructor(ctx: OperationContext, record: RestoreRecord, options: RestoreOptions) {
     this.#ctx = ctx;
     this.#deps = ctx.deps;
     this.#options = options;
     this.#record = record;
     this.#plan = record.plan;
-    this.#leases = leases;
   }
 
   async run(): Promise<void> {
@@ -155,7 +139,6 @@ class RestoreRun {
       throw new Fault(code as Fault['code'], message);
     } finally {
       running.delete(this.#record.id);
-      this.#leases.release();
     }
   }
 
@@ -320,7 +303,11 @@ class RestoreRun {
       else {
         const expected = findPayload('volume', staged.payload);
         const open = () => archives.store.readBlob(expected.blob.digest, signal);
-        const { notRestored } = await payloads.write(open, volume, { signal, expected });
+        const { notRestored } = await payloads.write(open, volume, {
+          signal,
+          expected,
+          assertOwnership: assertLeasesHeld,
+        });
         for (const lost of notRestored) this.#options.note?.(`volume ${staged.name}: not restored: ${lost}`);
       }
       markStaged(staged.name, 'volume');
@@ -338,7 +325,7 @@ class RestoreRun {
       await payloads.write(
         () => archives.store.readBlob(expected.blob.digest, signal),
         { kind: 'folder', path, within: tree },
-        { signal, expected },
+        { signal, expected, assertOwnership: assertLeasesHeld },
       );
       await restoreSealedIn(this.#deps, this.#plan.made, folder.path, path);
       markStaged(path, 'folder');

@@ -4,7 +4,7 @@ import type { OperationContext } from '../context.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { acquireLeases } from '../leases.ts';
+import { withLeases } from '../with-leases.ts';
 
 /** Persists the completed phases, so that they do not run again after a crash. */
 export interface CompletedPhaseLog {
@@ -46,8 +46,7 @@ async function runPhases(
   if (pending.length === 0) return;
   const applied = ctx.deps.store.applied(stack);
   if (applied) {
-    const leases = acquireLeases(ctx.deps, [stack]);
-    try {
+    await withLeases(ctx.deps, [stack], { signal }, async (signal) => {
       const progress = note ? { note } : {};
       for (const { state, fault } of await resumeInterruptedHooks(ctx, [stack], { signal, ...progress }))
         if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
@@ -63,9 +62,7 @@ async function runPhases(
         { signal, ...progress, attempt: startedAtMs, completed },
         async () => {},
       );
-    } finally {
-      leases.release();
-    }
+    });
   }
   // Record the phases even if no stack was deployed. A resumed run must not fire them on the stack that it created.
   for (const phase of pending) if (!completedPhases.has(phase)) completedPhases.add(phase);

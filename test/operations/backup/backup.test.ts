@@ -11,7 +11,7 @@ import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
 import { lastBackupKey } from '../../../src/operations/backup/backup-record.ts';
 import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
-import { acquireLeases } from '../../../src/operations/leases.ts';
+import { acquireLeases } from '../../../src/state/leases.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
 import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
 import { putGeneration } from '../../../src/state/data-generations.ts';

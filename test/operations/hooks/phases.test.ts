@@ -7,10 +7,10 @@ import type { RunRecord } from '../../../src/core/status/event.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
 import { runHookManually } from '../../../src/operations/hooks/run-manually.ts';
-import { isLocked } from '../../../src/operations/leases.ts';
 import { scaleStack } from '../../../src/operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listOrphanedVolumes, uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
+import { isLocked } from '../../../src/state/leases.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 

@@ -10,7 +10,6 @@ import { Fault } from '../../../src/core/fault.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
-import { acquireLeases } from '../../../src/operations/leases.ts';
 import { findPendingRestores, recordPendingRestores } from '../../../src/operations/requests/pending-restores.ts';
 import { runRequests } from '../../../src/operations/requests/run-requests.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
@@ -18,6 +17,7 @@ import { listUnfinishedRestores } from '../../../src/operations/restore/restore-
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { Ledger } from '../../../src/ports/ledger.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
+import { acquireLeases } from '../../../src/state/leases.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
@@ -278,7 +278,7 @@ describe('the target of a failed clone', () => {
 describe('a request whose stack is locked', () => {
   it('resumes when the lease is released', async () => {
     const { world, house, ledger, setState, run } = await setUpEmptyHost();
-    const leases = acquireLeases(house, ['two'], undefined, { exclusive: true });
+    const leases = acquireLeases(house, ['two'], { exclusive: true });
     await run();
     expect(ledger.snapshot('back')?.state).toBe('executing');
     leases.release();
@@ -400,7 +400,7 @@ describe('a request that restores data', () => {
       const ctx = new OperationContext({ ...world.sim.deps, payloads, trust: house.trust });
       const [left] = listUnfinishedRestores(ctx.deps);
       expect(left?.plan.target).toBe(target);
-      const finishing = acquireLeases(ctx.deps, [target], undefined, { outermost: true });
+      const finishing = acquireLeases(ctx.deps, [target], { outermost: true });
       await run(ctx);
       await run(ctx, (stack) => stack === target);
       expect(ledger.snapshot('back')?.state).toBe('executing');

@@ -16,10 +16,10 @@ import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { withHooks } from '../../hooks/run-phase.ts';
-import { acquireLeases, type HeldLeases } from '../../leases.ts';
 import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { withLeases } from '../../with-leases.ts';
 import { listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
 import type { CloneOptions } from './clone-record.ts';
@@ -38,53 +38,64 @@ const getCurrentHold = ({ store }: Dependencies, stack: string): Hold | null =>
 export async function moveStack(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
   const { deps } = ctx;
   const { store, clock } = deps;
-  const { id, signal, record, save } = move;
+  const { id, record, save } = move;
   const { stack, target } = plan;
   if (record().switchedAtMs === undefined) {
     if (record().holdBefore === undefined) save({ holdBefore: getCurrentHold(deps, stack) });
     // The hold keeps deploys and drift repair from starting the source.
     if (record().failed === undefined) store.putHold(stack, createMovingHold(target, id, clock.nowMs()));
-    let leases: HeldLeases | null = null;
-    const lease = () => acquireLeases(deps, [stack], undefined, { outermost: true });
-    try {
-      const { failed } = record();
-      for (let attempt = 1; leases === null; attempt++) {
-        if (failed === undefined) {
-          if (plan.archive === null && record().backupAtMs !== null && (await isBackupStale(ctx, plan)))
-            save({ archive: null, backupAtMs: null, restore: null });
-          await move.ensureArchive(id);
-        }
-        leases = lease();
-        // The lease blocks other operations from here on. If Docker restarted the source earlier, the archive is stale.
-        if (failed !== undefined || plan.archive !== null || getActiveMove(ctx, stack) !== id) break;
-        if (!(await isBackupStale(ctx, plan))) break;
-        leases.release();
-        leases = null;
-        if (attempt === MAX_BACKUP_ATTEMPTS)
-          throw new Fault(
-            'PAYLOAD_CHANGED',
-            `cannot move ${stack}: its containers restarted during every backup attempt`,
-          );
-      }
-      if (failed !== undefined) throw new Fault(failed.code as Fault['code'], failed.message);
-      await stopSource(ctx, stack, id, signal);
-      save({ source: { stack, state: `stopped until ${target} is ready` } });
-      await move.restoreTarget();
-      if (!store.applied(target) || store.attempt(target))
-        throw new Fault('RESTORE_FAILED', `cannot complete the move of ${stack}: ${target} is not ready`);
-      save({ switchedAtMs: clock.nowMs() });
-    } catch (error) {
-      const fault = asFault(error, 'RESTORE_FAILED');
-      // The move will be resumed. Keep the source stopped so that the archive stays current.
-      if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
-      save({ failed: { code: fault.code, message: deps.redact(fault.message) } });
-      await restartSource(ctx, plan, move);
-      throw fault;
-    } finally {
-      leases?.release();
+    for (let attempt = 1; record().switchedAtMs === undefined; attempt++) {
+      await backUpSource(ctx, plan, move).catch((error: unknown) => failMove(ctx, plan, move, error));
+      await withLeases(deps, [stack], { signal: move.signal, outermost: true }, (signal) =>
+        switchToTarget(ctx, plan, { ...move, signal }, attempt).catch((error: unknown) =>
+          failMove(ctx, plan, move, error),
+        ),
+      );
     }
   }
   await retireSource(ctx, plan, move);
+}
+
+async function backUpSource(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { failed, backupAtMs } = move.record();
+  if (failed !== undefined) return;
+  if (plan.archive === null && backupAtMs !== null && (await isBackupStale(ctx, plan)))
+    move.save({ archive: null, backupAtMs: null, restore: null });
+  await move.ensureArchive(move.id);
+}
+
+/** Runs under the source's lease. Returns without switching if the source needs another backup. */
+async function switchToTarget(
+  ctx: OperationContext,
+  plan: ClonePlan,
+  move: MoveContext,
+  attempt: number,
+): Promise<void> {
+  const { store, clock } = ctx.deps;
+  const { id, signal, record, save } = move;
+  const { stack, target } = plan;
+  const { failed } = record();
+  if (failed !== undefined) throw new Fault(failed.code as Fault['code'], failed.message);
+  // The lease blocks other operations from here on. If Docker restarted the source earlier, the archive is stale.
+  if (plan.archive === null && getActiveMove(ctx, stack) === id && (await isBackupStale(ctx, plan))) {
+    if (attempt < MAX_BACKUP_ATTEMPTS) return;
+    throw new Fault('PAYLOAD_CHANGED', `cannot move ${stack}: its containers restarted during every backup attempt`);
+  }
+  await stopSource(ctx, stack, id, signal);
+  save({ source: { stack, state: `stopped until ${target} is ready` } });
+  await move.restoreTarget();
+  if (!store.applied(target) || store.attempt(target))
+    throw new Fault('RESTORE_FAILED', `cannot complete the move of ${stack}: ${target} is not ready`);
+  save({ switchedAtMs: clock.nowMs() });
+}
+
+async function failMove(ctx: OperationContext, plan: ClonePlan, move: MoveContext, error: unknown): Promise<never> {
+  const fault = asFault(error, 'RESTORE_FAILED');
+  // The move will be resumed. Keep the source stopped so that the archive stays current.
+  if (move.signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+  move.save({ failed: { code: fault.code, message: ctx.deps.redact(fault.message) } });
+  await restartSource(ctx, plan, move);
+  throw fault;
 }
 
 /** The maximum number of backups of a source whose containers keep restarting. */

@@ -13,7 +13,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
-import { acquireLeases, type HeldLeases } from '../../leases.ts';
+import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
@@ -22,6 +22,8 @@ import { restore } from '../restore.ts';
 import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from '../restore-record.ts';
 import { drilledKey, drillKey, lastDrillKey, lastVerifiedKey, listActiveDrills } from './drill-record.ts';
 import { createDrillVault } from './drill-vault.ts';
+import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
+import { withLeases } from '../../with-leases.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';
@@ -43,9 +45,8 @@ export async function drill(ctx: OperationContext, stack: string, options: Drill
   const { deps } = ctx;
   const { store, clock, redact } = deps;
   requireArchiveTools(deps);
-  const leases = acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
-  try {
-    await cleanUpDrills(ctx, options.signal);
+  return withLeases(deps, [DRILL_LEASE], { signal: options.signal, exclusive: true }, async (signal) => {
+    await cleanUpDrills(ctx, signal);
     const run: RunRecord = {
       id: clock.id(),
       stack,
@@ -65,11 +66,12 @@ export async function drill(ctx: OperationContext, stack: string, options: Drill
     store.putRun(run);
     let archive = '';
     try {
-      const summary = await restoreAndTest(ctx, stack, run.id, options, (id) => (archive = id), hooks);
+      const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, (id) => (archive = id), hooks);
       return recordResult(deps, run, { archive, outcome: 'verified', code: '', message: summary }, finishRun);
     } catch (error) {
-      const fault = asFault(error, options.signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-      if (options.signal.aborted || fault.code === 'CANCELLED') finishRun('cancelled', redact(fault.message));
+      const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+      if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
+        runUnfenced(() => finishRun('cancelled', redact(fault.message)));
       else
         recordResult(
           deps,
@@ -85,9 +87,7 @@ export async function drill(ctx: OperationContext, stack: string, options: Drill
         options.note?.(`drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
       );
     }
-  } finally {
-    leases.release();
-  }
+  });
 }
 
 function recordResult(
@@ -269,15 +269,20 @@ function createIsolatedContext({ deps }: OperationContext): OperationContext {
  */
 export function abandonInterruptedDrills(deps: Dependencies): void {
   const { store } = deps;
-  const leases = listActiveDrills(store).length === 0 ? null : tryAcquireLease(deps);
-  if (leases === null) return;
-  for (const { names } of listActiveDrills(store)) for (const name of names) store.deleteStack(name);
-  leases.release();
+  const held = listActiveDrills(store).length === 0 ? null : tryAcquireLease(deps);
+  if (held === null) return;
+  try {
+    runUnderLeases(held.leases, () => {
+      for (const { names } of listActiveDrills(store)) for (const name of names) store.deleteStack(name);
+    });
+  } finally {
+    held.release();
+  }
 }
 
 function tryAcquireLease(deps: Dependencies): HeldLeases | null {
   try {
-    return acquireLeases(deps, [DRILL_LEASE], undefined, { exclusive: true });
+    return acquireLeases(deps, [DRILL_LEASE], { exclusive: true });
   } catch (error) {
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     throw error;
@@ -287,12 +292,13 @@ function tryAcquireLease(deps: Dependencies): HeldLeases | null {
 /** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   if (listActiveDrills(ctx.deps.store).length === 0) return [];
-  const leases = tryAcquireLease(ctx.deps);
-  if (leases === null) return [];
   try {
-    return await cleanUpDrills(ctx, signal);
-  } finally {
-    leases.release();
+    return await withLeases(ctx.deps, [DRILL_LEASE], { signal, exclusive: true }, (signal) =>
+      cleanUpDrills(ctx, signal),
+    );
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'LOCK_HELD') return [];
+    throw error;
   }
 }
 

@@ -1,6 +1,7 @@
 // Leases between operations of one process, which the store cannot tell apart.
 import { afterEach, describe, expect, it } from 'vitest';
-import { acquireLeases, isLockedExclusively, leaseName } from '../../src/operations/leases.ts';
+import { acquireLeases, isLockedExclusively } from '../../src/state/leases.ts';
+import { leaseName } from '../../src/state/stack-lease.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const sims: SimEnvironment[] = [];
@@ -11,7 +12,7 @@ afterEach(() => {
 function setUp() {
   const sim = new SimEnvironment();
   sims.push(sim);
-  const hold = (alone = false) => acquireLeases(sim.deps, ['shop'], undefined, { exclusive: alone });
+  const hold = (alone = false) => acquireLeases(sim.deps, ['shop'], { exclusive: alone });
   const isHeld = (): boolean => sim.deps.store.leases().some((lease) => lease.name === leaseName('shop'));
   return { sim, hold, isHeld };
 }
@@ -37,7 +38,7 @@ describe('a lease', () => {
     expect(isLockedExclusively(sim.deps, 'shop')).toBe(first);
     expect(() => hold(second)).toThrow(expect.objectContaining({ code: 'LOCK_HELD' }));
     // A refused call must not keep any of its other leases.
-    expect(() => acquireLeases(sim.deps, ['blog', 'shop'], undefined, { exclusive: true })).toThrow();
+    expect(() => acquireLeases(sim.deps, ['blog', 'shop'], { exclusive: true })).toThrow();
     expect(sim.deps.store.leases().map((lease) => lease.name)).toEqual([leaseName('shop')]);
     held.release();
     expect([isHeld(), isLockedExclusively(sim.deps, 'shop')]).toEqual([false, false]);

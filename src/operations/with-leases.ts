@@ -1,0 +1,40 @@
+// Runs an operation under the leases of its stacks, and aborts it when one is lost.
+import { bindToCurrentLeases, listCurrentLeases, runUnderLeases } from '../state/lease-scope.ts';
+import { acquireLeases, type LeaseSharing } from '../state/leases.ts';
+import type { Dependencies } from './dependencies.ts';
+import { closeRunsUnderLease } from './lifecycle/interrupted-runs.ts';
+
+/**
+ * Throws LOCK_HELD if a stack is locked. When a lease is lost, the signal of `work` aborts, the fenced ports refuse its
+ * mutations, and the call throws LOCK_HELD whatever `work` made of those errors.
+ */
+export async function withLeases<T>(
+  deps: Dependencies,
+  stacks: readonly string[],
+  options: LeaseSharing & { readonly signal: AbortSignal | undefined },
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { leases, release } = acquireLeases(deps, stacks, options);
+  try {
+    for (const { stack, holders } of leases) if (holders === 1) closeRunsUnderLease(deps, stack);
+    return await runUnderLeases(leases, () => runUntilLost(options.signal, work));
+  } finally {
+    release();
+  }
+}
+
+async function runUntilLost<T>(cancel: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const lost = AbortSignal.any(listCurrentLeases().map((lease) => lease.lost));
+  const interrupted = cancel ? AbortSignal.any([lost, cancel]) : lost;
+  // The abort is forwarded under the leases, so that the cleanup that its listeners start is fenced too.
+  const controller = new AbortController();
+  const abort = bindToCurrentLeases(() => controller.abort(interrupted.reason));
+  interrupted.addEventListener('abort', abort);
+  if (interrupted.aborted) abort();
+  try {
+    return await work(controller.signal);
+  } finally {
+    interrupted.removeEventListener('abort', abort);
+    lost.throwIfAborted();
+  }
+}

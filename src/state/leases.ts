@@ -1,0 +1,70 @@
+// Leases allow one writer per stack. This file decides which operations of one process may share them.
+import { Fault } from '../core/fault.ts';
+import { findLease, type LeaseOwner, StackLease } from './stack-lease.ts';
+import type { State } from './state.ts';
+
+type LeaseDependencies = LeaseOwner & { readonly state: State };
+
+/** By default, nested operations share a lease, which is released when the last one ends. */
+export interface LeaseSharing {
+  /** Does not join a lease that this process holds. */
+  readonly outermost?: boolean;
+  /** Like `outermost`, and no later operation can join this lease either. */
+  readonly exclusive?: boolean;
+}
+
+export interface HeldLeases {
+  readonly leases: readonly StackLease[];
+  release(): void;
+}
+
+/** Whether a process that may still be running holds the stack's lease. */
+export function isLocked({ store, state, clock, settings }: LeaseDependencies, stack: string): boolean {
+  if (state.heldLeases.has(stack)) return true;
+  const lease = findLease(store, stack);
+  return lease !== undefined && lease.expiresAtMs > clock.nowMs() && !settings.hasEnded(lease.owner);
+}
+
+/** Whether even a nested operation of this process would be refused the lease. */
+export function isLockedExclusively(deps: LeaseDependencies, stack: string): boolean {
+  return deps.state.heldLeases.get(stack)?.isExclusive ?? isLocked(deps, stack);
+}
+
+/**
+ * Acquires all leases in name order, or none, and throws LOCK_HELD. Asynchronous work must use `withLeases`, which
+ * also stops it when a lease is lost.
+ */
+export function acquireLeases(
+  deps: LeaseDependencies,
+  stacks: readonly string[],
+  { exclusive = false, outermost = false }: LeaseSharing = {},
+): HeldLeases {
+  const { heldLeases } = deps.state;
+  const leases: StackLease[] = [];
+  const release = (): void => {
+    for (const lease of leases.splice(0)) {
+      if (--lease.holders > 0) continue;
+      heldLeases.delete(lease.stack);
+      lease.release();
+    }
+  };
+  try {
+    for (const stack of stacks.toSorted()) {
+      const existing = heldLeases.get(stack);
+      if (existing && (exclusive || outermost || existing.isExclusive))
+        throw new Fault('LOCK_HELD', `stack ${stack} is locked by another operation of this process`, {
+          data: { stack, owner: deps.settings.owner },
+        });
+      // Acquiring a shared lease again would hide that it was broken in the meantime.
+      existing?.assertHeld();
+      const lease = existing ?? new StackLease(deps, stack, exclusive);
+      lease.holders++;
+      heldLeases.set(stack, lease);
+      leases.push(lease);
+    }
+  } catch (error) {
+    release();
+    throw error;
+  }
+  return { leases: [...leases], release };
+}
