@@ -1,6 +1,10 @@
 // Runs an operation under the leases of its stacks, and aborts it when one is lost.
-import { bindToCurrentLeases, listCurrentLeases, runUnderLeases } from '../state/lease-scope.ts';
+
+import { asFault } from '../core/fault.ts';
+import { publishEvent } from '../state/event-bus.ts';
+import { bindToCurrentLeases, listCurrentLeases, runUnderLeases, runUnfenced } from '../state/lease-scope.ts';
 import { acquireLeases, type LeaseSharing } from '../state/leases.ts';
+import type { StackLease } from '../state/stack-lease.ts';
 import type { Dependencies } from './dependencies.ts';
 import { closeRunsUnderLease } from './lifecycle/interrupted-runs.ts';
 
@@ -20,6 +24,17 @@ export async function withLeases<T>(
     return await runUnderLeases(leases, () => runUntilLost(options.signal, work));
   } finally {
     release();
+    for (const lease of leases) if (lease.lost.aborted && lease.holders === 0) publishLoss(deps, lease);
+  }
+}
+
+/** The schedulers retry a lock conflict silently, so this event is the only trace of some losses. */
+function publishLoss(deps: Dependencies, { stack, lost }: StackLease): void {
+  const { message } = asFault(lost.reason, 'LOCK_HELD');
+  try {
+    runUnfenced(() => publishEvent(deps, { stack, level: 'warning', reason: 'LeaseLost', message, revision: '' }));
+  } catch {
+    // The lease may have been lost because the store cannot be written. The caller still gets the fault.
   }
 }
 

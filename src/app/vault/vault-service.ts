@@ -1,7 +1,9 @@
 // The operator's vault commands. A value leaves the vault only through `reveal` or an encrypted export.
 import { Fault } from '../../core/fault.ts';
+import type { EventReason } from '../../core/status/event.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import type { Envelope, Scope, Vault } from '../../ports/vault.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 export interface SecretName {
   readonly key: string;
@@ -141,10 +143,9 @@ export class VaultService {
     return value;
   }
 
-  #emit(scope: Scope, reason: string, message: string): void {
-    const { store, clock } = this.#deps;
+  #emit(scope: Scope, reason: EventReason, message: string): void {
     const stack = scope.startsWith('stack/') ? scope.slice('stack/'.length) : FLEET;
-    store.appendEvent({ atMs: clock.nowMs(), stack, level: 'info', reason, message, revision: '' });
+    publishEvent(this.#deps, { stack, level: 'info', reason, message, revision: '' });
   }
 }
 

@@ -1,4 +1,43 @@
 // Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
+import type { Reason } from './condition.ts';
+
+/** A change of a condition is published under the condition's reason. */
+export type EventReason =
+  | Reason
+  | 'BackedUp'
+  | 'BackupFailed'
+  | 'BackupStands'
+  | 'CountChanged'
+  | 'Deployed'
+  | 'DriftEnded'
+  | 'Drilled'
+  | 'DrillFailed'
+  | 'EngineRecovered'
+  | 'FileConflictResolved'
+  | 'FilesAhead'
+  | 'HookResumed'
+  | 'HooksLost'
+  | 'KeptDataRemoved'
+  | 'LeaseLost'
+  | 'Recovered'
+  | 'Replicated'
+  | 'ReplicationFailed'
+  | 'Request'
+  | 'Restored'
+  | 'Resumed'
+  | 'SafetyArchive'
+  | 'ScaledByHand'
+  | 'SecretRemoved'
+  | 'SecretRevealed'
+  | 'SecretSet'
+  | 'SecretsExported'
+  | 'SecretsImported'
+  | 'SourceRecovered'
+  | 'Uninstalled'
+  | 'UninstallFailed'
+  | 'VolumeLeft';
+
+export type NewEvent = Omit<StackEvent, 'seq' | 'atMs' | 'reason'> & { readonly reason: EventReason };
 
 export interface StackEvent {
   /** The sequence number, which the store increments for each event. It is 0 until the event is stored. */
@@ -6,7 +45,7 @@ export interface StackEvent {
   readonly atMs: number;
   readonly stack: string;
   readonly level: 'info' | 'warning' | 'error';
-  /** Upper camel case, for example `Deployed`, `DriftHealed`. */
+  /** An `EventReason`, unless another version of Windlass stored the event. */
   readonly reason: string;
   readonly message: string;
   readonly revision: string;

@@ -1,12 +1,12 @@
 // Decides which changes of a stack's conditions produce an event. A reconcile produces at most one.
 import type { Condition, ConditionType, Reason } from './condition.ts';
-import type { StackEvent } from './event.ts';
+import type { EventReason, StackEvent } from './event.ts';
 import { truncateMessage } from './format-condition.ts';
 import type { StatusFacts } from './outcome.ts';
 
 export interface StatusEvent {
   readonly level: StackEvent['level'];
-  readonly reason: string;
+  readonly reason: EventReason;
   readonly message: string;
 }
 

@@ -26,6 +26,7 @@ import { buildManifest } from './build-manifest.ts';
 import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { withLeases } from '../with-leases.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -163,7 +164,7 @@ async function writeArchive(
   { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
 ): Promise<BackupResult> {
   const { deps } = ctx;
-  const { archives, payloads, clock } = deps;
+  const { archives, payloads } = deps;
   if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
   const { stack, resolved } = subject;
   const { desired } = resolved;
@@ -243,8 +244,7 @@ async function writeArchive(
     note(`archive ${archive}`);
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
-    deps.store.appendEvent({
-      atMs: clock.nowMs(),
+    publishEvent(deps, {
       stack: stack.name,
       level: 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
@@ -264,10 +264,10 @@ async function writeArchive(
 }
 
 /** Emits an event, because services may be down during the stall and a scheduled backup has no progress output. */
-function emitStallWarning({ store, clock, redact }: Dependencies, stack: string, detail: string): void {
-  const message = redact(`backup of ${stack}: ${detail}`);
+function emitStallWarning(deps: Dependencies, stack: string, detail: string): void {
+  const message = `backup of ${stack}: ${detail}`;
   try {
-    store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
+    publishEvent(deps, { stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
   } catch {
     // The warning is best effort. If the stall continues, the backup fails with its own error.
   }

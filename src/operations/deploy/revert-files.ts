@@ -1,6 +1,7 @@
 // Reverts the project folder after a deploy that failed before it changed any container.
 // Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { asFault } from '../../core/fault.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
@@ -22,7 +23,7 @@ export async function revertProjectFiles(run: DeployRun, name: string): Promise<
 
 async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedStack): Promise<void> {
   const { ctx, deps } = run;
-  const { store, clock, redact } = deps;
+  const { store } = deps;
   const { commit } = evaluated.snapshot.revision;
   const applied = store.applied(name);
   // Once converge has begun, some containers may be of the new revision.
@@ -32,14 +33,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     `the running revision ${applied.revision.slice(0, 7)}`,
   ];
   const emitWarning = (message: string): void => {
-    store.appendEvent({
-      atMs: clock.nowMs(),
-      stack: name,
-      level: 'warning',
-      reason: 'FilesAhead',
-      message: redact(message),
-      revision: commit,
-    });
+    publishEvent(deps, { stack: name, level: 'warning', reason: 'FilesAhead', message, revision: commit });
   };
   try {
     const snapshot = await ctx.reader.read(applied.revision);

@@ -9,6 +9,7 @@ import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 /** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
 export async function recordAutomaticRollback(
@@ -16,7 +17,7 @@ export async function recordAutomaticRollback(
   evaluated: EvaluatedStack,
   fault: Fault,
 ): Promise<boolean> {
-  const { store, redact, clock } = ctx.deps;
+  const { store, redact } = ctx.deps;
   const { applied } = evaluated;
   if (isOutageCode(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest)
     return false;
@@ -28,8 +29,7 @@ export async function recordAutomaticRollback(
     instead: applied.revision,
     reason: redact(fault.message),
   } satisfies RollbackRecord);
-  store.appendEvent({
-    atMs: clock.nowMs(),
+  publishEvent(ctx.deps, {
     stack: evaluated.name,
     level: 'warning',
     reason: 'RolledBack',
@@ -90,7 +90,7 @@ export async function recordManualRollback(
   snapshot: FleetSnapshot,
   to: string | undefined,
 ): Promise<{ readonly from: string; readonly to: string }> {
-  const { store, source, clock } = ctx.deps;
+  const { store, source } = ctx.deps;
   const spec = snapshot.fleet.stacks.get(stack);
   if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
   const target = to ?? (await findRollbackTarget(ctx, stack, snapshot));
@@ -110,8 +110,7 @@ export async function recordManualRollback(
     instead: commit,
     reason: 'manual rollback',
   } satisfies RollbackRecord);
-  store.appendEvent({
-    atMs: clock.nowMs(),
+  publishEvent(ctx.deps, {
     stack,
     level: 'warning',
     reason: 'RolledBack',

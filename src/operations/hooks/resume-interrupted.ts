@@ -18,6 +18,7 @@ import { loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
 import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 /** The result of a hook run that was resumed after a crash. */
 export interface ResumedHookRun extends HookResult {
@@ -127,7 +128,7 @@ const isTransient = (error: unknown): boolean =>
 
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
 function recordResumedRun(ctx: OperationContext, result: HookResult): void {
-  const { store, clock } = ctx.deps;
+  const { store } = ctx.deps;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
   if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(store, run.stack).add(run.phase);
@@ -137,8 +138,7 @@ function recordResumedRun(ctx: OperationContext, result: HookResult): void {
         ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }
         : { ...attempt, completedPhases: [...new Set([...attempt.completedPhases, run.phase])] },
     );
-  store.appendEvent({
-    atMs: clock.nowMs(),
+  publishEvent(ctx.deps, {
     stack: run.stack,
     level: result.outcome === 'restoreFailed' ? 'error' : result.fault ? 'warning' : 'info',
     reason: 'HookResumed',

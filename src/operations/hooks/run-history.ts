@@ -7,6 +7,7 @@ import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
 import { createHookJournal } from '../../state/hook-journal.ts';
 import type { OperationContext } from '../context.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {
@@ -35,13 +36,9 @@ export const isInHistory = ({ deps: { store } }: OperationContext, { run, starte
     );
 
 /** Emits external replica changes as events, so that they remain visible after the progress output is gone. */
-export function emitCountChanges(
-  { deps: { store, clock } }: OperationContext,
-  { run, revision, changed }: HookState,
-): void {
+export function emitCountChanges({ deps }: OperationContext, { run, revision, changed }: HookState): void {
   for (const change of changed)
-    store.appendEvent({
-      atMs: clock.nowMs(),
+    publishEvent(deps, {
       stack: run.stack,
       level: 'warning',
       reason: 'CountChanged',

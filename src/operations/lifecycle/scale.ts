@@ -7,6 +7,7 @@ import { formatChange } from '../../core/plan/format.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
@@ -90,8 +91,7 @@ async function runScale(
     await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, scaleAll);
     isDone = true;
     saveRun({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
-    store.appendEvent({
-      atMs: clock.nowMs(),
+    publishEvent(deps, {
       stack: evaluated.name,
       level: 'info',
       reason: 'ScaledByHand',

@@ -5,7 +5,7 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { HookRecord, RunRecord, EventReason } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { OperationContext } from '../context.ts';
@@ -18,6 +18,7 @@ import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { withLeases } from '../with-leases.ts';
 import { clearInstalling } from './inventory.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
@@ -90,9 +91,9 @@ async function runUninstall(
     throw fault;
   }
 
-  function emitWarning(reason: string, message: string): void {
+  function emitWarning(reason: EventReason, message: string): void {
     const { stack, revision } = applied;
-    store.appendEvent({ atMs: clock.nowMs(), stack, level: 'warning', reason, message, revision });
+    publishEvent(deps, { stack, level: 'warning', reason, message, revision });
   }
 
   async function removeResources(): Promise<void> {

@@ -3,6 +3,7 @@
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
@@ -34,7 +35,7 @@ export async function resolveConflicts(
   { side, paths, signal }: { readonly side: Side; readonly paths: readonly string[]; readonly signal: AbortSignal },
 ): Promise<readonly Resolution[]> {
   const subject = requireEvaluated(evaluation);
-  const { store, files, settings, clock } = deps;
+  const { files, settings, clock } = deps;
   const { name } = subject;
   // A running controller may be healing the stack right now.
   for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isLocked(deps, name); waitedMs += LEASE_POLL_MS)
@@ -46,14 +47,11 @@ export async function resolveConflicts(
       const copy = await files.saveCopy(directory, path, getSavedDir(settings.stateDir, name));
       await applyChoice(deps, subject, selected, side);
       resolutions.push({ path, kept: side, copy });
-      store.appendEvent({
-        atMs: clock.nowMs(),
+      publishEvent(deps, {
         stack: name,
         level: 'info',
         reason: 'FileConflictResolved',
-        message: deps.redact(
-          `${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`,
-        ),
+        message: `${path}: keeping the ${side} version${copy ? `; the service's version is saved as ${copy}` : ''}`,
         revision: subject.snapshot.revision.commit,
       });
     }

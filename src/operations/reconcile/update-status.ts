@@ -5,6 +5,7 @@ import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
@@ -43,7 +44,7 @@ export function updateStackStatus(
     readonly failures: number;
   },
 ): StatusUpdate {
-  const { store, clock, redact } = deps;
+  const { store, clock } = deps;
   const { evaluated, outcome } = result;
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
@@ -68,9 +69,8 @@ export function updateStackStatus(
   });
   store.putConditions(stack, status.conditions);
   if (!status.event) return { requeue: status.requeue, event: null };
-  const message = redact(status.event.message);
   return {
     requeue: status.requeue,
-    event: store.appendEvent({ ...status.event, message, atMs: nowMs, stack, revision }),
+    event: publishEvent(deps, { ...status.event, stack, revision }),
   };
 }

@@ -16,6 +16,7 @@ import { computeOperationDigest, describeOperationChanges, executeRequestOperati
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
 import { runUnfenced } from '../../state/lease-scope.ts';
 import { withLeases } from '../with-leases.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 /** These faults are transient: the request is retried instead of failed. */
 const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
@@ -31,7 +32,7 @@ export async function claimAndExecute(
   signal: AbortSignal,
 ): Promise<RequestSnapshot | null> {
   const { deps } = ctx;
-  const { clock, store, redact } = deps;
+  const { clock, store } = deps;
   const { request } = evaluated.evaluation;
   if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
   const planned = await planRequestOperation(ctx, request, signal);
@@ -95,12 +96,11 @@ export async function claimAndExecute(
     // The request stays claimed, and resumes when the stack's lease is released.
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     try {
-      store.appendEvent({
-        atMs: clock.nowMs(),
+      publishEvent(deps, {
         stack: getRequestStack(evaluated.evaluation),
         level: 'error',
         reason: 'Request',
-        message: redact(`${evaluated.id}: ${asFault(error, 'ENGINE_REFUSED').message}`),
+        message: `${evaluated.id}: ${asFault(error, 'ENGINE_REFUSED').message}`,
         revision: trust.tip,
       });
     } catch {

@@ -3,6 +3,7 @@
 import { isReachable, REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
 import { requestPath } from '../../core/trust/request/request-file.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import { describeClaim, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import type { RequestLog } from './request-status.ts';
@@ -11,7 +12,7 @@ import type { RequestLog } from './request-status.ts';
  * Reports pending requests whose file was removed. Those that never passed verification are deleted from the ledger.
  */
 export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
-  const { store, clock, redact } = deps;
+  const { clock, redact } = deps;
   const { ledger, presentIds, tip, requests } = trust;
   const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
   const claimed = new Map(removed.length === 0 ? [] : ledger.claims().map((claim) => [claim.subject, claim.id]));
@@ -38,20 +39,13 @@ export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSn
     ledger.putSnapshot({ ...updated, removedAtCommit });
     const message = redact(`${id} ${REMOVED_FROM_BRANCH}: ${detail}`);
     report(`request ${message}`);
-    store.appendEvent({
-      atMs: clock.nowMs(),
-      stack: '@fleet',
-      level: 'warning',
-      reason: 'Request',
-      message,
-      revision: tip,
-    });
+    publishEvent(deps, { stack: '@fleet', level: 'warning', reason: 'Request', message, revision: tip });
   }
 }
 
 /** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
 export function reportIgnoredFiles({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
-  const { store, clock, source, redact } = deps;
+  const { store, source, redact } = deps;
   const { skippedCount, misnamed, tip, requests, ledger } = trust;
   const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
   const rewritten = requests.filter(
@@ -86,13 +80,6 @@ export function reportIgnoredFiles({ deps }: OperationContext, trust: TrustSnaps
     store.putValue(key, value);
     if (message === '') continue;
     report(redact(message));
-    store.appendEvent({
-      atMs: clock.nowMs(),
-      stack: '@fleet',
-      level: 'warning',
-      reason: 'Request',
-      message: redact(message),
-      revision: tip,
-    });
+    publishEvent(deps, { stack: '@fleet', level: 'warning', reason: 'Request', message, revision: tip });
   }
 }

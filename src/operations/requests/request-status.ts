@@ -3,6 +3,7 @@ import type { FaultCode } from '../../core/fault.ts';
 import { isTerminal, type RequestEvent, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { advanceRequest, applyEvaluation, createRequestSnapshot } from '../../core/request/transitions.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
@@ -48,19 +49,12 @@ function emitStatusEvent(
   snapshot: RequestSnapshot,
   report: RequestLog,
 ): void {
-  const { store, clock, redact } = ctx.deps;
+  const { redact } = ctx.deps;
   const level = ['refused', 'failed', 'indeterminate'].includes(snapshot.state) ? 'warning' : 'info';
   const status = [snapshot.state, snapshot.reason, snapshot.detail].filter((part) => part !== '').join(': ');
   const message = redact(`${snapshot.id} ${status}`);
   report(`request ${message}`);
-  store.appendEvent({
-    atMs: clock.nowMs(),
-    stack: getRequestStack(evaluation),
-    level,
-    reason: 'Request',
-    message,
-    revision: '',
-  });
+  publishEvent(ctx.deps, { stack: getRequestStack(evaluation), level, reason: 'Request', message, revision: '' });
 }
 
 export const getRequestStack = ({ request }: RequestEvaluation): string =>
@@ -113,14 +107,13 @@ export function finishRequest(
   snapshot: RequestSnapshot,
   log: RequestLog,
 ): RequestSnapshot {
-  const { store, clock, redact } = ctx.deps;
+  const { store, redact } = ctx.deps;
   store.deleteValue(intentKey(snapshot.id));
-  store.appendEvent({
-    atMs: clock.nowMs(),
+  publishEvent(ctx.deps, {
     stack,
     level: snapshot.state === 'succeeded' ? 'info' : 'error',
     reason: 'Request',
-    message: redact(`${snapshot.id} ${snapshot.state}: ${snapshot.detail}`),
+    message: `${snapshot.id} ${snapshot.state}: ${snapshot.detail}`,
     revision: trust.tip,
   });
   log(redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`));

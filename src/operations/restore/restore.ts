@@ -29,6 +29,7 @@ import { RESTORE_GRACE_MS, safetyPin } from './retained-data.ts';
 import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { withLeases } from '../with-leases.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -416,8 +417,7 @@ class RestoreRun {
         ...(declared === undefined ? {} : { whileDeclared: declared }),
       });
     this.#deleteUnusedCommits();
-    store.appendEvent({
-      atMs: nowMs,
+    publishEvent(this.#deps, {
       stack: target,
       level: 'info',
       reason: 'Restored',
@@ -494,8 +494,7 @@ class RestoreRun {
         { data: { restore: this.#record.id }, cause: error },
       );
     }
-    store.appendEvent({
-      atMs: clock.nowMs(),
+    publishEvent(this.#deps, {
       stack: target,
       level: 'error',
       reason: 'RestoreFailed',

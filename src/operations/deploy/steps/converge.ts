@@ -4,6 +4,7 @@ import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { Fault } from '../../../core/fault.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { editedKey, reloadedKey } from '../../reconcile/evaluator.ts';
 import { converge as carryOut } from '../../runtime/converge.ts';
@@ -51,14 +52,7 @@ function warnAboutDetachedVolumes(
       )
     )
       continue;
-    deps.store.appendEvent({
-      atMs: deps.clock.nowMs(),
-      stack: evaluated.name,
-      level: 'warning',
-      reason: 'VolumeLeft',
-      message,
-      revision,
-    });
+    publishEvent(deps, { stack: evaluated.name, level: 'warning', reason: 'VolumeLeft', message, revision });
   }
 }
 

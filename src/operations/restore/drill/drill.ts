@@ -24,6 +24,7 @@ import { drilledKey, drillKey, lastDrillKey, lastVerifiedKey, listActiveDrills }
 import { createDrillVault } from './drill-vault.ts';
 import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
 import { withLeases } from '../../with-leases.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';
@@ -91,11 +92,12 @@ export async function drill(ctx: OperationContext, stack: string, options: Drill
 }
 
 function recordResult(
-  { store, clock }: Dependencies,
+  deps: Dependencies,
   run: RunRecord,
   result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
   finishRun: (outcome: RunRecord['outcome'], message: string) => void,
 ): LastDrill {
+  const { store, clock } = deps;
   const { stack, startedAtMs } = run;
   const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
   const isVerified = result.outcome === 'verified';
@@ -108,8 +110,7 @@ function recordResult(
   else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
     clearVerification(store, result.archive);
   const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
-  store.appendEvent({
-    atMs: last.atMs,
+  publishEvent(deps, {
     stack,
     level: isVerified ? 'info' : 'error',
     reason: isVerified ? 'Drilled' : 'DrillFailed',
