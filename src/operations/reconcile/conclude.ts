@@ -1,0 +1,42 @@
+// Turns the result of a deploy or heal into the outcome to report and the work that follows.
+import type { Fault } from '../../core/fault.ts';
+import { recentHeals } from '../../core/status/heal-backoff.ts';
+import type { Outcome } from '../../core/status/outcome.ts';
+import { getHoldOutcome } from './decide.ts';
+import type { Policy } from './policy.ts';
+import type { StackFacts } from './stack-facts.ts';
+
+export interface Conclusion {
+  /** Null after a cancellation, which leaves the status as it is. */
+  readonly outcome: Outcome | null;
+  /** Whether to try an automatic rollback. */
+  readonly rollBack: boolean;
+  /** Whether to heal the applied revision if the stack is not rolled back. */
+  readonly healApplied: boolean;
+  /** The heal times to store, or null if they are unchanged. */
+  readonly healTimes: readonly number[] | null;
+}
+
+const NO_FOLLOW_UP: Omit<Conclusion, 'outcome'> = { rollBack: false, healApplied: false, healTimes: null };
+
+/** `facts` describe the stack before the deploy, except for `hold`: a hold that was set since supersedes the deploy. */
+export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy): Conclusion {
+  if (fault === null) return concludeSuccess(facts, policy);
+  if (fault.data['outcome'] === 'superseded')
+    return { ...NO_FOLLOW_UP, outcome: facts.hold ? getHoldOutcome(facts.hold) : { kind: 'superseded' } };
+  if (fault.code === 'CANCELLED') return { ...NO_FOLLOW_UP, outcome: null };
+  return {
+    outcome: { kind: 'failed', fault },
+    // Another process holding the lease is no reason to reject the revision.
+    rollBack: facts.onFailure === 'rollback' && !facts.isDrift && fault.code !== 'LOCK_HELD',
+    healApplied: policy.healsWhileBlocked && !facts.isDrift,
+    healTimes: null,
+  };
+}
+
+function concludeSuccess(facts: StackFacts, policy: Policy): Conclusion {
+  const { changes, nowMs } = facts;
+  if (!facts.isDrift || changes === 0) return { ...NO_FOLLOW_UP, outcome: { kind: 'deployed' } };
+  const healTimes = policy.obeysHealBackoff ? recentHeals([...facts.healTimes, nowMs], nowMs) : null;
+  return { ...NO_FOLLOW_UP, outcome: { kind: 'healed', healsInARow: healTimes?.length ?? 1, changes }, healTimes };
+}

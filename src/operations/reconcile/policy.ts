@@ -1,0 +1,30 @@
+// The differences between the controller's reconcile and a manual one. Holds and the prune guard apply to both.
+
+export interface Policy {
+  /** Whether `drift: warn` and `drift: off` leave drift unrepaired. */
+  readonly obeysDriftSetting: boolean;
+  /** Whether heals are counted, and repeated ones delayed. */
+  readonly obeysHealBackoff: boolean;
+  readonly obeysWindows: boolean;
+  /** Whether dependencies must be Ready. Otherwise they only must not fail in the same run. */
+  readonly requiresReadyDependencies: boolean;
+  /** Whether the applied revision is healed while a newer one cannot be deployed. */
+  readonly healsWhileBlocked: boolean;
+}
+
+export const CONTROLLER_POLICY: Policy = {
+  obeysDriftSetting: true,
+  obeysHealBackoff: true,
+  obeysWindows: true,
+  requiresReadyDependencies: true,
+  healsWhileBlocked: true,
+};
+
+/** The operator has reviewed the plan and wants it applied now. */
+export const MANUAL_POLICY: Policy = {
+  obeysDriftSetting: false,
+  obeysHealBackoff: false,
+  obeysWindows: false,
+  requiresReadyDependencies: false,
+  healsWhileBlocked: false,
+};

@@ -1,0 +1,81 @@
+// Uninstalls the stacks that git no longer declares, for the controller, `apply` and `prune`.
+import { asFault, type Fault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { RunRecord, StackEvent } from '../../core/status/event.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isInInventory } from '../lifecycle/inventory.ts';
+import type { PrunePlan } from '../lifecycle/prune-plan.ts';
+import { uninstall } from '../lifecycle/uninstall.ts';
+
+export interface PruneOptions {
+  readonly trigger: string;
+  /** The commit that does not declare the stacks. */
+  readonly revision: string;
+  readonly signal: AbortSignal;
+  /** Lets the running uninstall finish, and starts no other. */
+  readonly stop?: AbortSignal | undefined;
+  /** Called just before each uninstall. An error that it throws counts as that stack's failure. */
+  readonly shouldKeep?: (applied: Applied) => boolean;
+  readonly onRemoved?: (applied: Applied) => void;
+  readonly onEvent?: (event: StackEvent) => void;
+}
+
+export interface PruneOutcome {
+  readonly removed: readonly RunRecord[];
+  readonly failures: ReadonlyMap<string, Fault>;
+}
+
+/** Lists the stacks that may be pruned without the operator's confirmation. */
+export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied[] => (guard === null ? removable : []);
+
+/** Uninstalls the stacks one after another. A failing stack does not stop the others. */
+export async function pruneStacks(
+  ctx: OperationContext,
+  stacks: readonly Applied[],
+  { trigger, revision, signal, stop, shouldKeep, onRemoved, onEvent = () => {} }: PruneOptions,
+): Promise<PruneOutcome> {
+  const { deps } = ctx;
+  const removed: RunRecord[] = [];
+  const failures = new Map<string, Fault>();
+  for (const applied of stacks) {
+    if (stop?.aborted || signal.aborted) break;
+    const { stack } = applied;
+    try {
+      // A successor's deploy or another process may have removed the stack since the list was made.
+      if (!isInInventory(deps.store, stack) || shouldKeep?.(applied)) continue;
+      removed.push(await uninstall(ctx, applied, trigger, signal));
+      onRemoved?.(applied);
+      onEvent(publishUninstalled(deps, stack, revision));
+    } catch (error) {
+      const fault = asFault(error, 'ENGINE_REFUSED');
+      failures.set(stack, fault);
+      // The process that holds the lease reports on the stack.
+      if (fault.code === 'LOCK_HELD') continue;
+      onEvent(
+        deps.store.appendEvent({
+          atMs: deps.clock.nowMs(),
+          stack,
+          level: 'error',
+          reason: 'UninstallFailed',
+          message: deps.redact(fault.message),
+          revision,
+        }),
+      );
+    }
+  }
+  return { removed, failures };
+}
+
+/** Also call this for each stack that a deploy removed in a handover. */
+export function publishUninstalled(deps: Dependencies, stack: string, revision: string): StackEvent {
+  const message = 'removed the stack, which git does not declare; its volumes were kept';
+  return deps.store.appendEvent({
+    atMs: deps.clock.nowMs(),
+    stack,
+    level: 'info',
+    reason: 'Uninstalled',
+    message,
+    revision,
+  });
+}

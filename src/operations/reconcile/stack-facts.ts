@@ -1,0 +1,47 @@
+// Collects the plain facts about an evaluated stack that `decide` and `conclude` work from.
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { DeployWindow } from '../../core/status/deploy-window.ts';
+import { needsWork } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import { readHealTimes } from './update-status.ts';
+
+export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure'> {
+  readonly nowMs: number;
+  readonly hold: Hold | null;
+  readonly needsWork: boolean;
+  /** Whether the changes repair the applied state, as opposed to deploying a new one. */
+  readonly isDrift: boolean;
+  readonly changes: number;
+  /** Whether an earlier deploy or heal failed or was interrupted. */
+  readonly hasAttempt: boolean;
+  /** The times of earlier heals, oldest first. They are only loaded for a stack that has drifted. */
+  readonly healTimes: readonly number[];
+  readonly unreadyDependency: string | null;
+  /** The stack's own deploy windows, or else those of the settings. */
+  readonly windows: readonly DeployWindow[];
+}
+
+export function collectStackFacts(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  hold: Hold | null,
+  unreadyDependency: string | null = null,
+): StackFacts {
+  const { stack, diff } = evaluated;
+  const isDrift = diff.situation === 'drift';
+  return {
+    nowMs: deps.clock.nowMs(),
+    hold,
+    needsWork: needsWork(evaluated),
+    isDrift,
+    changes: diff.changes.length,
+    hasAttempt: evaluated.attempt !== null,
+    drift: stack.drift,
+    onFailure: stack.onFailure,
+    healTimes: isDrift ? readHealTimes(deps, evaluated.name) : [],
+    unreadyDependency,
+    windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,
+  };
+}
