@@ -1,6 +1,6 @@
 // The application's use cases. They take plain input and return plain data, and never print or prompt.
 
-import { FLEET } from '../controller/controller.ts';
+import { FLEET } from '../controller/fleet-status.ts';
 import type { StackDiff } from '../core/diff/change.ts';
 import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';

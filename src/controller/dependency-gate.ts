@@ -16,14 +16,17 @@ export class DependencyGate {
     this.#options = options;
   }
 
-  /** Returns the stack that `stack` must wait for, or null. */
-  findBlocker(stack: string, dependencies: readonly Dependency[]): string | null {
-    const blocker = dependencies.find(
-      (dependency) => this.#options.isBusy(dependency.stack) || !this.#isMet(dependency),
+  /** Returns the first dependency that is not met yet, or null. */
+  findBlocker(dependencies: readonly Dependency[]): Dependency | null {
+    return (
+      dependencies.find((dependency) => this.#options.isBusy(dependency.stack) || !this.#isMet(dependency)) ?? null
     );
+  }
+
+  /** Records which dependency the stack waits for, so that `release` requeues it. */
+  setBlocker(stack: string, blocker: Dependency | null): void {
     if (blocker) this.#waiting.set(stack, blocker);
     else this.#waiting.delete(stack);
-    return blocker?.stack ?? null;
   }
 
   /** Call after each reconcile of `provider`. Even a failed deploy may have created the missing network or volume. */

@@ -1,6 +1,7 @@
 // While the engine is unreachable, the controller reports every stack and the fleet as Unknown.
 import { afterEach, describe, expect, it } from 'vitest';
-import { Controller, FLEET } from '../../src/controller/controller.ts';
+import { Controller } from '../../src/controller/controller.ts';
+import { FLEET } from '../../src/controller/fleet-status.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 

@@ -8,7 +8,6 @@ import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
 import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undeclared-status.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
 import { getIdleOutcome, updateStackStatus } from '../../operations/reconcile/update-status.ts';
-import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../../operations/source/verify-revision.ts';
 import { isLocked } from '../../state/leases.ts';
@@ -66,12 +65,7 @@ export async function updateWaitingStatuses(
  */
 export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): void {
   const newest = view.snapshot.revision.commit;
-  const restoring = listUnfinishedRestores(ctx.deps);
-  deleteUndeclaredStatus(
-    ctx.deps.store,
-    view.snapshot.fleet,
-    (stack) => isLocked(ctx.deps, stack) || restoring.some(({ plan }) => plan.target === stack),
-  );
+  deleteUndeclaredStatus(ctx.deps, view.snapshot.fleet);
   for (const evaluation of view.evaluations)
     if (evaluation.kind === 'invalid')
       updateStackStatus(ctx.deps, evaluation.name, {

@@ -1,8 +1,10 @@
 // Deletes the status of stacks that git no longer declares and that were never deployed.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import type { Store } from '../../ports/store.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isLocked } from '../leases.ts';
 import { isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
+import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { listInventory } from './inventory.ts';
 
 /**
@@ -10,14 +12,21 @@ import { listInventory } from './inventory.ts';
  * error, or for a stack that is busy or manually held. A hold for a missed restore is kept, so that the stack does not
  * start empty if git declares it again.
  */
-export function deleteUndeclaredStatus(store: Store, fleet: LoadedFleet, isBusy: (stack: string) => boolean): void {
+export function deleteUndeclaredStatus(
+  deps: Dependencies,
+  fleet: LoadedFleet,
+  isQueued: (stack: string) => boolean = () => false,
+): void {
+  const { store } = deps;
   if (fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return;
   const deployed = new Set(listInventory(store).map((applied) => applied.stack));
   for (const stack of new Set([...store.allConditions().keys(), ...store.allHolds().keys()])) {
     const isDeclared = fleet.stacks.has(stack) || fleet.broken.has(stack);
     // Pseudo stacks such as `@fleet` start with a character that no stack name can start with.
     if (isDeclared || deployed.has(stack) || !/^[a-z0-9]/.test(stack) || store.attempt(stack) !== null) continue;
-    if (!store.holds(stack).every(isRequestHold) || isBusy(stack)) continue;
+    if (!store.holds(stack).every(isRequestHold) || isQueued(stack) || isLocked(deps, stack)) continue;
+    // The target of a restore may not be declared yet.
+    if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === stack)) continue;
     if (!store.holds(stack).some(isUnrestoredHold)) store.deleteStack(stack);
     else if (store.conditions(stack).length > 0) store.putConditions(stack, []);
   }

@@ -98,3 +98,13 @@ export function findPendingRestoreHold(
       : `cannot determine whether a restore of the stack is pending: ${unknown}`;
   return { kind: 'held', reason, sinceMs: clock.nowMs(), untilMs: 0, service: '' };
 }
+
+/** Returns the hold that a reconcile must obey. A pending restore takes precedence, because its hold names the request. */
+export function findDeployHold(
+  deps: Dependencies,
+  stack: LoadedStack,
+  pending: PendingRestores,
+  unfinished?: readonly RestoreRecord[],
+): Hold | null {
+  return findPendingRestoreHold(deps, pending, stack.name) ?? findCurrentHold(deps, stack, unfinished);
+}

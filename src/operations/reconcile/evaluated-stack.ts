@@ -38,10 +38,15 @@ export type StackEvaluation =
       readonly evaluated: EvaluatedStack | null;
     };
 
+/** Returns the stack's diff and health, which a refused stack may have too. */
+export function getEvaluatedStack(evaluation: StackEvaluation): EvaluatedStack | null {
+  if (evaluation.kind === 'invalid') return null;
+  return evaluation.kind === 'refused' ? evaluation.evaluated : evaluation;
+}
+
 /** Lists the stacks that have changes, including those whose deploy is currently blocked. */
 export const listChangedStacks = (evaluations: readonly StackEvaluation[]): readonly EvaluatedStack[] =>
   evaluations.flatMap((evaluation) => {
-    const evaluated =
-      evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+    const evaluated = getEvaluatedStack(evaluation);
     return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
   });

@@ -1,12 +1,14 @@
 // Uninstalls the stacks that git no longer declares, for the controller, `apply` and `prune`.
 import { asFault, type Fault } from '../../core/fault.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isInInventory } from '../lifecycle/inventory.ts';
-import type { PrunePlan } from '../lifecycle/prune-plan.ts';
+import { isInInventory, listInventory, listUndeclared } from '../lifecycle/inventory.ts';
+import { type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
+import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 
 export interface PruneOptions {
   readonly trigger: string;
@@ -29,8 +31,17 @@ export interface PruneOutcome {
 /** Lists the stacks that may be pruned without the operator's confirmation. */
 export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied[] => (guard === null ? removable : []);
 
+/** Lists the undeclared stacks, and those of them whose ports and container names a deploy may take over. */
+export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): OutgoingStacks {
+  const inventory = listInventory(deps.store);
+  return {
+    pruned: listUnguarded(planPrune(fleet, inventory, deps.settings.pruneLimit)),
+    undeclared: listUndeclared(fleet, inventory),
+  };
+}
+
 /** Uninstalls the stacks one after another. A failing stack does not stop the others. */
-export async function pruneStacks(
+export async function uninstallUndeclared(
   ctx: OperationContext,
   stacks: readonly Applied[],
   { trigger, revision, signal, stop, shouldKeep, onRemoved, onEvent = () => {} }: PruneOptions,

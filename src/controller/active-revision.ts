@@ -1,0 +1,63 @@
+// The accepted revision that the controller works from, and the stacks and holds that follow from it.
+import type { LoadedStack } from '../core/spec/loaded.ts';
+import type { Hold } from '../core/state/applied.ts';
+import type { RevisionVerification } from '../core/status/outcome.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
+import { findDeployHold, NO_PENDING_RESTORES, type PendingRestores } from '../operations/reconcile/current-hold.ts';
+import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
+import { listRequestStacks } from '../operations/reconcile/request-stacks.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import type { RestoreRecord } from '../state/records/restore.ts';
+
+export class ActiveRevision {
+  readonly #deps: Dependencies;
+  /** Null until a commit has been read. Only the source reconciler sets it. */
+  snapshot: FleetSnapshot | null = null;
+  /** The verification result of the newest fetched commit, which may have been rejected. */
+  verified: RevisionVerification = { kind: 'disabled' };
+  #pendingRestores: PendingRestores = NO_PENDING_RESTORES;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
+
+  /** The accepted commit, or '' if there is none yet. */
+  get commit(): string {
+    return this.snapshot?.revision.commit ?? '';
+  }
+
+  /** The stacks whose first deploy must wait for an approved restore. */
+  get pendingRestores(): PendingRestores {
+    return this.#pendingRestores;
+  }
+
+  async loadPendingRestores(tip: string): Promise<void> {
+    if (!this.#deps.trust?.anchor) return;
+    const { findPendingRestores, recordPendingRestores } = await import('../operations/requests/pending-restores.ts');
+    this.#pendingRestores = await findPendingRestores(this.#deps, tip);
+    recordPendingRestores(this.#deps, this.#pendingRestores);
+  }
+
+  /** The hold that a restore leaves has no effect on a stack that git does not declare. */
+  findHold(stack: LoadedStack, restoring?: readonly RestoreRecord[]): Hold | null {
+    const hold = findDeployHold(this.#deps, stack, this.#pendingRestores, restoring);
+    return hold !== null && isRestoredHold(hold) && this.isRequestStack(stack.name) ? null : hold;
+  }
+
+  /** Lists the stacks that a request created and git does not declare. */
+  listRequestStacks(): readonly string[] {
+    const fleet = this.snapshot?.fleet;
+    return fleet ? listRequestStacks(this.#deps.store, fleet).map(({ stack }) => stack) : [];
+  }
+
+  /** Checks the applied record first, because that is cheap and unmanaged projects emit engine events too. */
+  isRequestStack(stack: string): boolean {
+    return this.#deps.store.applied(stack) !== null && this.listRequestStacks().includes(stack);
+  }
+
+  isManaged(project: string): boolean {
+    const fleet = this.snapshot?.fleet;
+    if (fleet === undefined) return false;
+    return fleet.stacks.has(project) || fleet.broken.has(project) || this.isRequestStack(project);
+  }
+}

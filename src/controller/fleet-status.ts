@@ -1,0 +1,78 @@
+// Keeps the Ready condition of the whole fleet, which reflects the source and the engine.
+import type { Fault } from '../core/fault.ts';
+import type { Condition } from '../core/status/condition.ts';
+import { readRewrittenTip } from '../operations/source/accept-revision.ts';
+import type { ControllerScope } from './scope.ts';
+
+/** The pseudo stack that holds the conditions and events of the whole fleet. */
+export const FLEET = '@fleet';
+/** The condition reasons for a reachable source whose newest commit is rejected. */
+const REJECTION_REASONS: Readonly<Record<string, 'HistoryRewritten' | 'NotVerified'>> = {
+  HISTORY_REWRITTEN: 'HistoryRewritten',
+  NOT_VERIFIED: 'NotVerified',
+};
+
+/** Returns the message of the SourceRecovered event, which depends on the problem that ended. */
+function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean): string {
+  if (reason === 'NotVerified') return 'the newest commit is accepted';
+  if (reason !== 'HistoryRewritten') return 'the source is reachable again';
+  return isRewrittenTip
+    ? 'the rewritten history was accepted'
+    : 'the newest commit descends from an accepted commit again';
+}
+
+export class FleetStatus {
+  readonly #scope: ControllerScope;
+  #engineError: Fault | null = null;
+  /** The error of the last fetch. It is null after a success and undefined before the first fetch. */
+  #sourceError: Fault | null | undefined;
+
+  constructor(scope: ControllerScope) {
+    this.#scope = scope;
+  }
+
+  setSourceError(fault: Fault | null): void {
+    this.#sourceError = fault;
+    this.#update();
+  }
+
+  setEngineError(fault: Fault | null): void {
+    this.#engineError = fault;
+    this.#update();
+  }
+
+  /** A source error takes precedence over an unreachable engine, because it may need the operator's decision. */
+  #update(): void {
+    const { store, clock, redact } = this.#scope.deps;
+    const before = store.conditions(FLEET).find((condition) => condition.type === 'Ready');
+    // Until the first fetch, the source error stored before the restart remains valid.
+    if (this.#sourceError === undefined && before?.status === 'False') return;
+    const fault = this.#sourceError ?? this.#engineError;
+    const [status, reason] = this.#sourceError
+      ? (['False', REJECTION_REASONS[this.#sourceError.code] ?? 'SourceUnreachable'] as const)
+      : this.#engineError
+        ? (['Unknown', 'EngineUnreachable'] as const)
+        : (['True', 'Succeeded'] as const);
+    const message = fault ? redact(fault.message) : '';
+    // Each newly rejected commit gets an event. A connection error whose text changes does not.
+    const isNewRejection = reason === 'NotVerified' && before?.message !== message;
+    if (before?.status === status && before.reason === reason && !isNewRejection) return;
+    const condition: Condition = {
+      type: 'Ready',
+      status,
+      reason,
+      message,
+      revision: this.#scope.revision.commit,
+      sinceMs: clock.nowMs(),
+    };
+    store.putConditions(FLEET, [condition]);
+    if (this.#sourceError) this.#scope.reporter.emit(FLEET, 'error', reason, message);
+    else if (before?.status === 'False')
+      this.#scope.reporter.emit(
+        FLEET,
+        'info',
+        'SourceRecovered',
+        describeRecovery(before.reason, readRewrittenTip(this.#scope.deps) === condition.revision),
+      );
+  }
+}

@@ -1,0 +1,68 @@
+// Prunes the stacks that git no longer declares, unless the guard or other work on them prevents it.
+import type { Applied } from '../core/state/applied.ts';
+import { listInventory } from '../operations/lifecycle/inventory.ts';
+import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import type { Handover } from '../operations/reconcile/handover.ts';
+import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import type { ActiveDeploys } from './active-deploys.ts';
+import type { Recovery } from './recovery.ts';
+import { type ControllerScope, RETRY_MS } from './scope.ts';
+
+export class Pruner {
+  readonly #scope: ControllerScope;
+  readonly #deploys: ActiveDeploys;
+  readonly #recovery: Recovery;
+
+  constructor(scope: ControllerScope, deploys: ActiveDeploys, recovery: Recovery) {
+    this.#scope = scope;
+    this.#deploys = deploys;
+    this.#recovery = recovery;
+  }
+
+  async prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
+    const { deps, ctx, queue, reporter, stop, abort } = this.#scope;
+    const { removable, guard, digest } = planPrune(snapshot.fleet, listInventory(deps.store), deps.settings.pruneLimit);
+    if (guard !== null) {
+      const message = `${guard}; run \`windlass prune --confirm ${digest}\``;
+      for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });
+      return;
+    }
+    const { failures } = await uninstallUndeclared(ctx, removable, {
+      trigger,
+      revision: snapshot.revision.commit,
+      signal: abort,
+      stop,
+      shouldKeep: (applied) =>
+        this.#deferToSuccessor(applied, handovers, digest) || this.#deferToOtherWork(applied, trigger),
+      onEvent: (event) => reporter.logEvent(event),
+    });
+    // Another process is removing or changing the stack, so check again later.
+    for (const [stack, { code }] of failures) if (code === 'LOCK_HELD') queue.addAfter(stack, RETRY_MS, trigger);
+  }
+
+  /** A stack keeps running until the one that takes over its port or name uninstalls it as part of a deploy. */
+  #deferToSuccessor(applied: Applied, handovers: readonly Handover[], digest: string): boolean {
+    const { deps, reporter } = this.#scope;
+    const handover = handovers.find(({ predecessor }) => predecessor.stack === applied.stack);
+    if (!handover) return false;
+    const ready = deps.store.conditions(handover.successor).find(({ type }) => type === 'Ready');
+    const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune --confirm ${digest}\` to remove it now`;
+    if (ready?.status === 'False') reporter.updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
+    return true;
+  }
+
+  /** Returns whether the prune must wait. Throws the failure of an uninstall hook that a crash interrupted. */
+  #deferToOtherWork(applied: Applied, trigger: string): boolean {
+    // The reconcile that follows the recovery prunes the stack.
+    if (this.#recovery.isRecovering(applied.stack)) return true;
+    // The running deploy is superseded first. The reconcile that follows it prunes the stack.
+    if (this.#deploys.has(applied.stack)) {
+      this.#scope.queue.add(applied.stack, trigger);
+      return true;
+    }
+    const interrupted = this.#recovery.takeInterruptedHookFault(applied.stack, applied.desired.digest, 'uninstall');
+    if (interrupted) throw interrupted;
+    return false;
+  }
+}

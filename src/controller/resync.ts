@@ -1,0 +1,124 @@
+// Evaluates all stacks against one observation, queues those that need work, and starts the prune.
+import type { Fault } from '../core/fault.ts';
+import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
+import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
+import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
+import { listChangedStacks, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
+import { findHandovers, type Handover } from '../operations/reconcile/handover.ts';
+import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
+import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
+import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
+import type { RestoreRecord } from '../state/records/restore.ts';
+import type { ActiveDeploys } from './active-deploys.ts';
+import type { NodeMonitor } from './node-monitor.ts';
+import type { Pruner } from './pruner.ts';
+import type { Recovery } from './recovery.ts';
+import type { ControllerScope } from './scope.ts';
+
+export interface ResyncParts {
+  readonly monitor: NodeMonitor;
+  readonly deploys: ActiveDeploys;
+  readonly recovery: Recovery;
+  readonly pruner: Pruner;
+}
+
+export class Resync {
+  readonly #scope: ControllerScope;
+  readonly #parts: ResyncParts;
+  #resyncing: Promise<void> | null = null;
+  #pendingResync: string | null = null;
+  /** The port and name conflicts of the last resync. A conflict between two new stacks only shows in a resync. */
+  readonly #conflicts = new Map<string, Fault>();
+
+  constructor(scope: ControllerScope, parts: ResyncParts) {
+    this.#scope = scope;
+    this.#parts = parts;
+  }
+
+  /** `inspectAll` also inspects each container. Calls made during a resync are merged into one more resync. */
+  run(trigger: string, inspectAll = false): Promise<void> {
+    if (this.#resyncing) {
+      this.#pendingResync = trigger;
+      return this.#resyncing;
+    }
+    this.#resyncing = (async () => {
+      let nextTrigger: string | null = trigger;
+      let shouldInspectAll = inspectAll;
+      try {
+        while (nextTrigger !== null && !this.#scope.stop.aborted) {
+          this.#pendingResync = null;
+          await this.#resyncOnce(nextTrigger, shouldInspectAll);
+          nextTrigger = this.#pendingResync;
+          shouldInspectAll = false;
+        }
+      } catch (error) {
+        this.#scope.reporter.logInternalError('resyncing the stacks', error);
+      } finally {
+        this.#resyncing = null;
+      }
+    })();
+    return this.#resyncing;
+  }
+
+  async idle(): Promise<void> {
+    await this.#resyncing;
+  }
+
+  findConflict(stack: string): Fault | null {
+    return this.#conflicts.get(stack) ?? null;
+  }
+
+  clearConflict(stack: string): void {
+    this.#conflicts.delete(stack);
+  }
+
+  async #resyncOnce(trigger: string, inspectAll: boolean): Promise<void> {
+    const { deps, ctx, revision, queue } = this.#scope;
+    const { monitor, recovery, pruner } = this.#parts;
+    const { snapshot } = revision;
+    if (!snapshot) return;
+    updateRestoreHolds(deps, snapshot);
+    const restoring = listUnfinishedRestores(deps);
+    let evaluations: readonly StackEvaluation[];
+    let handovers: readonly Handover[];
+    try {
+      const requestStacks = revision.listRequestStacks();
+      const index = await ctx.observer.observe(
+        inspectAll ? [...snapshot.fleet.stacks.keys(), ...requestStacks] : 'known',
+      );
+      monitor.reportReachable();
+      const outgoing = listOutgoingStacks(deps, snapshot.fleet);
+      const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
+      evaluations = await ctx.evaluate(names, snapshot, index, outgoing);
+      handovers = findHandovers(listChangedStacks(evaluations), index, outgoing.pruned);
+    } catch (error) {
+      monitor.reportError(error);
+      return;
+    }
+    this.#conflicts.clear();
+    monitor.trackExternalContainers(evaluations);
+    for (const evaluation of evaluations) this.#queueOrReport(evaluation, restoring, trigger);
+    deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || recovery.isRecovering(stack));
+    await pruner.prune(snapshot, trigger, handovers);
+  }
+
+  #queueOrReport(evaluation: StackEvaluation, restoring: readonly RestoreRecord[], trigger: string): void {
+    const { deps, revision, queue, reporter } = this.#scope;
+    const { name } = evaluation;
+    if (this.#parts.recovery.isRecovering(name)) return;
+    if (queue.isBusy(name)) {
+      // If the declaration changed during the deploy, record this trigger for the stack's next reconcile.
+      if (evaluation.kind === 'judged' && this.#parts.deploys.isOutdated(evaluation.stack)) queue.hint(name, trigger);
+    } else if (evaluation.kind === 'judged') {
+      const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
+      if (facts.needsWork && !facts.hold) queue.hint(name, trigger);
+      else reporter.updateStatus(name, evaluation, getIdleOutcome(facts));
+    } else if (evaluation.kind === 'refused' && evaluation.stack === null) {
+      reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
+    } else {
+      const fault = evaluation.kind === 'refused' ? evaluation.fault : null;
+      if (fault?.code === 'PORT_TAKEN' || fault?.code === 'NAME_TAKEN') this.#conflicts.set(name, fault);
+      queue.hint(name, trigger);
+    }
+  }
+}

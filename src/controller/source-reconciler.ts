@@ -1,0 +1,154 @@
+// Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
+import { asFault, type Fault } from '../core/fault.ts';
+import { acceptedKey, acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
+import { checkRevision } from '../operations/source/check-revision.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { getRevisionVerification } from '../operations/source/verify-revision.ts';
+import type { ActiveDeploys } from './active-deploys.ts';
+import type { FleetStatus } from './fleet-status.ts';
+import type { Recovery } from './recovery.ts';
+import type { RequestRunner } from './request-runner.ts';
+import type { Resync } from './resync.ts';
+import { type ControllerScope, RETRY_MS } from './scope.ts';
+
+export interface SourceReconcilerParts {
+  readonly fleetStatus: FleetStatus;
+  readonly deploys: ActiveDeploys;
+  readonly recovery: Recovery;
+  readonly resync: Resync;
+  readonly requests: RequestRunner;
+}
+
+export class SourceReconciler {
+  readonly #scope: ControllerScope;
+  readonly #parts: SourceReconcilerParts;
+  #fetching: Promise<void> | null = null;
+  #fetchAgain = false;
+  /** Whether the last fetch succeeded and its tip was accepted. */
+  #isSourceCurrent = false;
+
+  constructor(scope: ControllerScope, parts: SourceReconcilerParts) {
+    this.#scope = scope;
+    this.#parts = parts;
+  }
+
+  /** Fetches the source, and resyncs if the tip moved. Calls made during a refresh are merged into one more refresh. */
+  refresh(trigger: string): Promise<void> {
+    if (this.#fetching) {
+      this.#fetchAgain = true;
+      return this.#fetching;
+    }
+    this.#fetching = (async () => {
+      try {
+        do {
+          this.#fetchAgain = false;
+          await this.#fetch(trigger).finally(() => this.#parts.recovery.endWaitForSource());
+          await this.#reconcileHostChanges();
+          // An unreachable source or a rejected tip may hide the rejection of a request, so no request runs then.
+          if (this.#isSourceCurrent && (await this.#parts.requests.run())) void this.#parts.resync.run('request');
+        } while (this.#fetchAgain && !this.#scope.stop.aborted);
+      } catch (error) {
+        this.#scope.reporter.logInternalError('refreshing the source', error);
+        this.#scope.deps.clock.sleep(RETRY_MS, this.#scope.stop, true).then(
+          () => this.refresh('retry'),
+          () => {},
+        );
+      } finally {
+        this.#fetching = null;
+      }
+    })();
+    return this.#fetching;
+  }
+
+  async idle(): Promise<void> {
+    await this.#fetching;
+  }
+
+  async #fetch(trigger: string): Promise<void> {
+    const { deps, revision, queue, stop } = this.#scope;
+    const { fleetStatus, deploys, resync } = this.#parts;
+    this.#isSourceCurrent = false;
+    let tip: string | null;
+    let isFetched = true;
+    try {
+      tip = await deps.source.fetch(stop);
+    } catch (error) {
+      isFetched = false;
+      if (stop.aborted) return;
+      fleetStatus.setSourceError(asFault(error, 'GIT_UNREACHABLE'));
+      // After a restart without network access, the mirror still has the last fetched tip.
+      tip = revision.snapshot ? null : await deps.source.tip();
+      if (tip === null) return;
+    }
+    if (await this.#isActive(tip)) {
+      this.#isSourceCurrent = isFetched;
+      fleetStatus.setSourceError(null);
+      return;
+    }
+    const before = revision.snapshot;
+    let rejection: Fault | null;
+    try {
+      rejection = await this.#acceptOrReject(tip);
+    } catch (error) {
+      fleetStatus.setSourceError(asFault(error, 'GIT_OBJECT_MISSING'));
+      return;
+    }
+    if (rejection && before) {
+      // The resync updates the Verified condition of each stack.
+      if (rejection.code === 'NOT_VERIFIED') await resync.run(trigger);
+      return;
+    }
+    if (!revision.snapshot) return;
+    this.#isSourceCurrent = isFetched && rejection === null;
+    if (rejection === null) fleetStatus.setSourceError(null);
+    deploys.supersedeSoon();
+    for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
+    await resync.run(trigger);
+  }
+
+  /** Whether the tip is already in effect and need not be read again. */
+  async #isActive(tip: string): Promise<boolean> {
+    const { deps, ctx, revision } = this.#scope;
+    const { snapshot } = revision;
+    // A ledger that was lost while the tip was rejected is still empty, and must be initialized by accepting a tip.
+    if (deps.trust?.ledger?.acceptedTip() === null) return false;
+    return tip === snapshot?.revision.commit && !(await ctx.reader.hasChanged(snapshot));
+  }
+
+  /** Returns why the tip is rejected, or null if it is now in effect. */
+  async #acceptOrReject(tip: string): Promise<Fault | null> {
+    const { deps, ctx, revision } = this.#scope;
+    const accepted = deps.store.value(acceptedKey(deps.source.spec.name));
+    const rejection = await checkRevision(ctx, tip, revision.snapshot);
+    const snapshot = rejection ? null : await ctx.reader.read(tip);
+    revision.verified = getRevisionVerification(deps, rejection, tip);
+    if (snapshot) {
+      await acceptRevision(deps, tip);
+      await this.#activate(snapshot);
+      return null;
+    }
+    if (rejection?.code === 'HISTORY_REWRITTEN') recordRewrittenTip(deps, tip);
+    this.#parts.fleetStatus.setSourceError(rejection);
+    // The last accepted commit stays in effect. After a restart it is read from the state.
+    if (!revision.snapshot && typeof accepted === 'string') await this.#activate(await ctx.reader.read(accepted));
+    return rejection;
+  }
+
+  /** Loads the pending restores first, so that no stack is deployed without its data. */
+  async #activate(snapshot: FleetSnapshot): Promise<void> {
+    const { revision } = this.#scope;
+    await revision.loadPendingRestores(snapshot.revision.commit);
+    revision.snapshot = snapshot;
+  }
+
+  /** An edited host file acts like a commit: it also ends the backoff of the stacks that use it. */
+  async #reconcileHostChanges(): Promise<void> {
+    const trigger = 'host file changed';
+    const stacks = await this.#scope.ctx.resolver.hostWatch.takeChanged();
+    for (const name of stacks) {
+      this.#scope.queue.resetBackoff(name);
+      if (this.#scope.queue.isBusy(name)) this.#scope.queue.add(name, trigger);
+    }
+    if (stacks.length > 0) await this.#parts.resync.run(trigger);
+  }
+}

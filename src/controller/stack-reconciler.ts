@@ -1,0 +1,205 @@
+// Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import { asFault, type Fault } from '../core/fault.ts';
+import { listDeclaredDependencies } from '../core/plan/dependencies.ts';
+import type { Outcome } from '../core/status/outcome.ts';
+import type { Observer } from '../engine/observer.ts';
+import { deploy } from '../operations/deploy/deploy.ts';
+import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { isLockedExclusively } from '../operations/leases.ts';
+import { conclude } from '../operations/reconcile/conclude.ts';
+import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
+import {
+  type EvaluatedStack,
+  getEvaluatedStack,
+  type StackEvaluation,
+} from '../operations/reconcile/evaluated-stack.ts';
+import { observeAgain } from '../operations/reconcile/observe-again.ts';
+import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
+import { listOutgoingStacks, publishUninstalled } from '../operations/reconcile/prune.ts';
+import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
+import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
+import type { RestoreRecord } from '../state/records/restore.ts';
+import type { ActiveDeploys } from './active-deploys.ts';
+import { DependencyGate } from './dependency-gate.ts';
+import type { NodeMonitor } from './node-monitor.ts';
+import type { ReconcileResult } from './queue.ts';
+import type { Recovery } from './recovery.ts';
+import type { Resync } from './resync.ts';
+import { type ControllerScope, RETRY_MS } from './scope.ts';
+import { WorkerSlots } from './worker-slots.ts';
+
+export interface StackReconcilerParts {
+  readonly monitor: NodeMonitor;
+  readonly deploys: ActiveDeploys;
+  readonly recovery: Recovery;
+  readonly resync: Resync;
+  readonly progress: ((stack: string) => Observer) | undefined;
+}
+
+/** What the stages of one reconcile share. */
+interface Reconcile {
+  readonly name: string;
+  readonly trigger: string;
+  /** The restores that were unfinished before the observation, which may show their partial work. */
+  readonly restoring: readonly RestoreRecord[];
+}
+
+const DONE: ReconcileResult = { kind: 'done' };
+
+export class StackReconciler {
+  readonly #scope: ControllerScope;
+  readonly #parts: StackReconcilerParts;
+  readonly #slots: WorkerSlots;
+  readonly #dependencyGate = new DependencyGate({
+    isReady: (stack) =>
+      this.#scope.deps.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
+    isBusy: (stack) => this.#scope.queue.isBusy(stack),
+    requeue: (stack, provider) => this.#scope.queue.add(stack, `provider ${provider} is ready`),
+  });
+
+  constructor(scope: ControllerScope, parts: StackReconcilerParts) {
+    this.#scope = scope;
+    this.#parts = parts;
+    this.#slots = new WorkerSlots(scope.deps.settings.concurrency);
+  }
+
+  /** Call this when a stack has left the queue. It requeues the stacks that waited for it. */
+  releaseDependents(stack: string): void {
+    this.#dependencyGate.release(stack);
+  }
+
+  async reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
+    const { deps, ctx, revision, reporter, stop } = this.#scope;
+    const { monitor, resync } = this.#parts;
+    const { snapshot } = revision;
+    if (!snapshot || stop.aborted) return DONE;
+    const run: Reconcile = { name, trigger: [...triggers].join(', '), restoring: listUnfinishedRestores(deps) };
+    let evaluation: StackEvaluation | undefined;
+    let index: ObservedIndex;
+    const wasLocked = isLockedExclusively(deps, name);
+    try {
+      index = await ctx.observer.observe([name]);
+      [evaluation] = await ctx.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
+    } catch (error) {
+      monitor.reportError(error);
+      return DONE;
+    }
+    if (!evaluation) return DONE;
+    // The observation is stale: a backup had quiesced the stack and has restarted it since.
+    if (wasLocked && !isLockedExclusively(deps, name)) return this.reconcile(name, triggers);
+    if (evaluation.kind === 'refused' && evaluation.stack === null) {
+      if (revision.isRequestStack(name)) return reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
+      // The stack was removed from git during its reconcile.
+      void resync.run(run.trigger);
+      return DONE;
+    }
+    if (evaluation.kind !== 'judged')
+      return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
+    // After a retry or several triggers, the conflict that the resync found may be out of date.
+    const conflict = triggers.size === 1 && !triggers.has('retry') ? resync.findConflict(name) : null;
+    if (conflict && evaluation.diff.changes.some((change) => change.repair === 'create'))
+      return this.#reportBlocked(run, index, evaluation, { kind: 'failed', fault: conflict });
+    resync.clearConflict(name);
+    return this.#reconcileEvaluated(run, evaluation);
+  }
+
+  /** Reports that the desired revision cannot be deployed now, and meanwhile heals drift from the applied revision. */
+  async #reportBlocked(
+    run: Reconcile,
+    index: ObservedIndex,
+    evaluated: EvaluatedStack | null,
+    outcome: Outcome,
+  ): Promise<ReconcileResult> {
+    const { ctx, revision, reporter } = this.#scope;
+    const drifted = CONTROLLER_POLICY.healsWhileBlocked ? await ctx.evaluateAppliedDrift(run.name, index) : null;
+    const healed =
+      drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
+    const result = reporter.updateStatus(run.name, evaluated, outcome);
+    return healed.kind === 'done' ? result : healed;
+  }
+
+  async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
+    const { deps, revision, reporter } = this.#scope;
+    const { name, stack } = evaluated;
+    const interrupted = this.#parts.recovery.takeInterruptedHookFault(
+      name,
+      evaluated.resolved.desired.digest,
+      evaluated.attempt?.operation ?? 'deploy',
+    );
+    const blocker = this.#dependencyGate.findBlocker(evaluated.dependencies);
+    const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker?.stack);
+    const decision = decide(facts, CONTROLLER_POLICY);
+    if (decision.kind === 'skip') return reporter.updateStatus(name, evaluated, decision.outcome);
+    // While the applied revision is healed, the newer one keeps waiting for its dependency.
+    if (decision.kind !== 'heal') this.#dependencyGate.setBlocker(name, blocker);
+    if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
+    reporter.updateStatus(name, evaluated, { kind: 'progressing' });
+    // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
+    // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
+    if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
+    reporter.log(`${name}: ${decision.kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${run.trigger})`);
+    // Check the holds again just before the lease is taken, because a restore may have started.
+    const hold = revision.findHold(stack);
+    if (hold) return reporter.updateStatus(name, evaluated, getHoldOutcome(hold));
+    const fault = await this.#deploy(run, evaluated, interrupted);
+    return this.#finish(run, evaluated, { ...facts, hold: revision.findHold(stack) }, fault);
+  }
+
+  /** Returns the deploy's error, or null if it succeeded. */
+  async #deploy(
+    { name, trigger }: Reconcile,
+    evaluated: EvaluatedStack,
+    interrupted: Fault | null,
+  ): Promise<Fault | null> {
+    const { deps, ctx, revision, reporter, stop, abort } = this.#scope;
+    const { deploys, progress } = this.#parts;
+    try {
+      const { failures, removed } = await deploys.track(evaluated, (superseded) =>
+        deploy({
+          ctx,
+          stacks: [evaluated],
+          layers: [[name]],
+          trigger,
+          stop,
+          signal: abort,
+          worker: this.#slots,
+          superseded: new Map([[name, superseded]]),
+          ...(interrupted ? { interruptedHooks: new Map([[name, interrupted]]) } : {}),
+          // Use the newest commit even for a rolled back stack, or stacks added since would look like prune candidates.
+          outgoing: revision.snapshot ? listOutgoingStacks(deps, revision.snapshot.fleet).pruned : [],
+          ...(progress ? { progress: progress(name) } : {}),
+        }),
+      );
+      for (const { stack } of removed) reporter.logEvent(publishUninstalled(deps, stack, revision.commit));
+      return failures.get(name) ?? null;
+    } catch (error) {
+      return stop.aborted ? asFault(stop.reason, 'CANCELLED') : asFault(error, 'ENGINE_REFUSED');
+    }
+  }
+
+  async #finish(
+    run: Reconcile,
+    evaluated: EvaluatedStack,
+    facts: StackFacts,
+    fault: Fault | null,
+  ): Promise<ReconcileResult> {
+    const { deps, ctx, queue, reporter } = this.#scope;
+    const { name } = run;
+    const { outcome, rollBack, healApplied, healTimes } = conclude(facts, fault, CONTROLLER_POLICY);
+    if (outcome === null) return DONE;
+    // Unless a hold superseded the deploy, the status describes the newer commit.
+    if (fault?.code === 'CANCELLED') return reporter.updateStatus(name, facts.hold ? evaluated : null, outcome);
+    // The outcome is reported even if the engine cannot be observed now.
+    const current = await observeAgain(ctx, evaluated).catch(() => null);
+    if (fault && rollBack && (await recordAutomaticRollback(ctx, current ?? evaluated, fault)))
+      queue.add(name, 'rollback');
+    else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
+    if (healTimes) deps.store.putValue(`heals/${name}`, healTimes);
+    const result = reporter.updateStatus(name, current, outcome);
+    if (fault === null)
+      for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)
+        if (listDeclaredDependencies(stack).includes(name)) queue.add(dependent, `provider ${name} is ready`);
+    return result;
+  }
+}

@@ -1,0 +1,35 @@
+// Queues the reconciles that other processes ask for.
+import { type ReconcileTrigger, ReconcileTriggers } from '../../state/reconcile-triggers.ts';
+import type { ControllerScope } from '../scope.ts';
+
+const TRIGGER_POLL_MS = 200;
+
+export async function watchTriggers(
+  { deps, revision, queue, reporter, stop }: ControllerScope,
+  refresh: (trigger: string) => Promise<void>,
+): Promise<void> {
+  const stored = new ReconcileTriggers(deps.store);
+  const { clock } = deps;
+  while (!stop.aborted) {
+    try {
+      await clock.sleep(TRIGGER_POLL_MS, stop, true);
+    } catch {
+      return;
+    }
+    let triggers: readonly ReconcileTrigger[] = [];
+    try {
+      triggers = stored.listPending();
+    } catch (error) {
+      reporter.logInternalError('reading reconcile triggers', error);
+    }
+    for (const trigger of triggers) {
+      if (trigger.fetch) await refresh('nudge');
+      const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
+      for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
+        queue.resetBackoff(name);
+        queue.add(name, 'nudge');
+      }
+      stored.acknowledge(trigger, clock.nowMs());
+    }
+  }
+}
