@@ -2,7 +2,6 @@
 import { asFault, type Fault } from '../core/fault.ts';
 import { listQuiescedStacks } from '../operations/backup/quiesce.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
-import { isLocked } from '../operations/leases.ts';
 import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
 import {
   formatResumedPhase,
@@ -12,6 +11,7 @@ import {
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
 import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
+import { isLocked } from '../state/leases.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { ControllerScope } from './scope.ts';
 

@@ -6,7 +6,6 @@ import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
-import { isLockedExclusively } from '../operations/leases.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import {
@@ -19,6 +18,7 @@ import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/reconcile/prune.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
 import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
+import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { DependencyGate } from './dependency-gate.ts';

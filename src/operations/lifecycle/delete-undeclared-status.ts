@@ -1,8 +1,8 @@
 // Deletes the status of stacks that git no longer declares and that were never deployed.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isLocked } from '../leases.ts';
 import { isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { listInventory } from './inventory.ts';
