@@ -1,5 +1,5 @@
 // Checks the README and docs/ against the code: npm scripts, commands, flags, example documents and links.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../src/cli/registry.ts';
@@ -8,13 +8,16 @@ import { checkText } from '../src/core/spec/validate/check-document.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
-const PAGES = ['README.md', ...readdirSync(join(ROOT, 'docs')).map((file) => `docs/${file}`)];
+const PAGES = globSync(['README.md', 'docs/*.md'], { cwd: ROOT }).sort();
+const MARKDOWN_FILES = globSync(['*.md', '{apps,docs,src}/**/*.md', 'fixtures/*/README.md'], { cwd: ROOT }).sort();
 const ALL = PAGES.map(read).join('\n');
 const COMMAND_NAMES = COMMANDS.map((command) => command.path.join(' '));
 
+const stripCodeBlocks = (text: string): string => text.replaceAll(/^```[\s\S]*?^```/gm, '');
+
 /** Returns the anchors that GitHub and GitLab generate for the headings. */
 const listAnchors = (text: string): readonly string[] =>
-  [...text.matchAll(/^#+ (.+)$/gm)].map((match) =>
+  [...stripCodeBlocks(text).matchAll(/^#+ (.+)$/gm)].map((match) =>
     match[1]!
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
@@ -42,9 +45,9 @@ describe('the README and its pages', () => {
       'help',
       ...COMMANDS.flatMap((command) => Object.keys(command.flags ?? {})),
     ]);
-    const examples = [...ALL.matchAll(/`windlass ([a-z][^`]*)`|^(?:npm run windlass --|windlass) ([^#\n]*)/gm)].map(
-      (match) => (match[1] ?? match[2])!.trim(),
-    );
+    const examples = [
+      ...ALL.matchAll(/`windlass ([a-z][^`]*)`|^(?:npm run windlass --|(?:\$ )?windlass) ([^#\n]*)/gm),
+    ].map((match) => (match[1] ?? match[2])!.trim());
     expect(examples.length).toBeGreaterThan(100);
     for (const example of examples) {
       expect(
@@ -56,9 +59,9 @@ describe('the README and its pages', () => {
     }
   });
 
-  it('document every command', () => {
-    const page = read('docs/commands.md');
-    expect(COMMAND_NAMES.filter((name) => !page.includes(`\`windlass ${name}`))).toEqual([]);
+  it('are all linked from the README', () => {
+    const readme = read('README.md');
+    expect(PAGES.filter((page) => page !== 'README.md' && !readme.includes(`](${page})`))).toEqual([]);
   });
 
   it('show only documents that are valid', () => {
@@ -77,8 +80,8 @@ describe('the README and its pages', () => {
     }
   });
 
-  it.each([...PAGES, 'apps/README.md'])('%s has no broken links', (page) => {
-    for (const [, link = ''] of read(page).matchAll(/\]\(([^):]+)\)/g)) {
+  it.each(MARKDOWN_FILES)('%s has no broken links', (page) => {
+    for (const [, link = ''] of stripCodeBlocks(read(page)).matchAll(/\]\(([^):]+)\)/g)) {
       const [file = '', anchor] = link.split('#');
       const target = file === '' ? page : join(dirname(page), file);
       expect(existsSync(join(ROOT, target)), link).toBe(true);

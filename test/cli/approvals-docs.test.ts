@@ -1,4 +1,4 @@
-// Tests that the commands in docs/approvals.md parse, and that the walkthrough works from start to finish.
+// Tests that the commands in the guides to approvals parse, and that the walkthrough works from start to finish.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,8 @@ import { AUTHORISATION_CODES } from '../../src/core/trust/authorisation-codes.ts
 import { PROGRAM, warmStart } from '../program.ts';
 import { windlass } from './fake-terminal.ts';
 
-const text = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/approvals.md'), 'utf8');
+const readPage = (name: string): string => readFileSync(resolve(import.meta.dirname, `../../docs/${name}.md`), 'utf8');
+const text = ['approvals', 'pull-requests', 'signed-deploys', 'policy', 'restore'].map(readPage).join('\n');
 const blocks = [...text.matchAll(/```sh\n([\s\S]*?)```/g)].flatMap(([, block = '']) => block.split('\n'));
 const lines = blocks.filter((line) => line.startsWith('windlass ')).map((line) => line.replace(/ +#.*| > .*/g, ''));
 
@@ -31,7 +32,7 @@ it('every reason that a statement or request can have is explained', async () =>
 });
 
 it('shows invocations that work from any folder and print only the result', () => {
-  const [, script = ''] = /alias windlass="node \/path\/to\/windlass\/(\S+)"/.exec(text) ?? [];
+  const [, script = ''] = /alias windlass="node \/path\/to\/windlass\/(\S+)"/.exec(readPage('install')) ?? [];
   const root = resolve(import.meta.dirname, '../..');
   const options = { cwd: tmpdir(), encoding: 'utf8' as const, stdio: 'pipe' as const };
   const plain = execFileSync(
@@ -39,7 +40,7 @@ it('shows invocations that work from any folder and print only the result', () =
     [join(root, script), 'explain', 'request-copied', '-o', 'json'],
     options,
   );
-  expect(text).toContain('npm --prefix /path/to/windlass --silent run windlass --');
+  expect(readPage('install')).toContain('npm --prefix /path/to/windlass --silent run windlass --');
   const npm = ['--prefix', root, '--silent', 'run', 'windlass', '--', 'explain', 'request-copied', '-o', 'json'];
   for (const out of [plain, execFileSync('npm', npm, options)]) expect(JSON.parse(out)).toBeTruthy();
 }, 60_000);
@@ -128,7 +129,7 @@ describe('following the walkthrough', () => {
     // `windlass run` would accept the first commit that it sees.
     expect(controller(`trust accept ${runAs('anna', 'git rev-parse HEAD')}`).code).toBe(0);
 
-    const [leave = '', ask = '', approve = ''] = parts(findBlock('## Ask and approve', 'windlass request purge'));
+    const [leave = '', ask = '', approve = ''] = parts(findBlock('## Request and approve', 'windlass request purge'));
     runAs('anna', leave);
     runAs('anna', ask);
     const [file = ''] = readdirSync(inFolder('anna/fleet/requests'));
@@ -140,7 +141,10 @@ describe('following the walkthrough', () => {
     cpSync(inFolder('fleet.git'), inFolder('copy.git'), { recursive: true });
     cpSync(inFolder('state'), inFolder('copy-state'), { recursive: true });
     const inClone = { file: 'head.yaml', state: 'copy-state', source: 'copy.git' };
-    runAs('bert', `git remote set-url origin ${inFolder('copy.git')}\n${findBlock('### Signed deploys', 'git merge')}`);
+    runAs(
+      'bert',
+      `git remote set-url origin ${inFolder('copy.git')}\n${findBlock('## Merge in a clone', 'git merge')}`,
+    );
     expect(controller(`requests ${id}`, inClone)).toMatchObject(ready);
 
     runAs(
@@ -150,7 +154,7 @@ describe('following the walkthrough', () => {
     expect(controller(`requests ${id}`)).toMatchObject(ready);
     const stuck = controller(`requests ${id}`, { file: 'head.yaml' });
     expect(stuck.err).toMatch(/not accepted \(NotVerified: .*git commit -S --allow-empty/s);
-    runAs('anna', findBlock('### Signed deploys', '--allow-empty'));
+    runAs('anna', findBlock('## After an unsigned commit', '--allow-empty'));
     expect(controller(`requests ${id}`, { file: 'head.yaml' })).toMatchObject(ready);
   }, 300_000);
 });

@@ -66,14 +66,14 @@ describe('the hooks documentation', () => {
       }
     ).action.anyOf[0]!.properties;
     expect(HOOKS).toContain(
-      `${actions} actions a phase, ${MAX_OUTPUTS} outputs of ${MAX_OUTPUT_LENGTH.toLocaleString('en')} characters`,
+      `${actions} actions per phase and ${MAX_OUTPUTS} outputs of ${MAX_OUTPUT_LENGTH.toLocaleString('en')} characters`,
     );
     expect(HOOKS).toContain(`at most ${retries.maximum} |`);
     expect(lines).toBeLessThanOrEqual(2_000);
     expect(lines).toBeGreaterThan(1_900);
     expect(bytes).toBeLessThanOrEqual(257 * 1024);
     expect(bytes).toBeGreaterThan(200 * 1024);
-    expect(HOOKS).toContain('2,000 lines and 256 KiB kept');
+    expect(HOOKS).toContain('2,000 lines and 256 KiB');
   });
 
   it('shows an example that runs', async () => {
