@@ -5,15 +5,22 @@ import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
 import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
-import { uninstall } from '../../operations/lifecycle/uninstall.ts';
 import { updateRestoreHolds } from '../../operations/reconcile/current-hold.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
-import { getIdleOutcome } from '../../operations/reconcile/update-status.ts';
+import { observeAgain } from '../../operations/reconcile/observe-again.ts';
+import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import { baseDeployOptions, findHolds, type PlanView } from './plan.ts';
-import { updateDeployStatus, updateIdleStatuses, updateStatus, updateWaitingStatuses } from './record-status.ts';
+import { baseDeployOptions, type PlanView } from './plan.ts';
+import {
+  concludeDeploy,
+  getUndeployedOutcome,
+  updateIdleStatuses,
+  updateStatus,
+  updateWaitingStatuses,
+} from './record-status.ts';
+import { findHolds } from './select-work.ts';
 
 /**
  * Deploys the plan's stacks, prunes unless the guard forbids it, and updates the conditions as the controller does.
@@ -46,7 +53,8 @@ export async function applyPlan(
   const work = view.work.filter((planned) => !held.has(planned.name));
   await updateIdleStatuses(ctx, view, work, held);
   const failures = new Map<string, Fault>();
-  const outgoing = options.prune && view.prunePlan.guard === null ? view.prunePlan.removable : [];
+  const revision = view.snapshot.revision.commit;
+  const outgoing = options.prune ? listUnguarded(view.prunePlan) : [];
   // Deploys and uninstalls resume their own interrupted hooks, because their result depends on them.
   const selfRecovering = new Set([...work.map((entry) => entry.name), ...outgoing.map((entry) => entry.stack)]);
   const recoverStacks = async (names: readonly string[]): Promise<void> => {
@@ -62,48 +70,48 @@ export async function applyPlan(
       outgoing,
     });
     for (const [name, fault] of outcome.failures) failures.set(name, fault);
-    for (const planned of work)
-      if (!outcome.notStarted.includes(planned.name))
-        await updateDeployStatus(ctx, planned, failures.get(planned.name));
-    for (const planned of work) await rollBack(ctx, planned, failures.get(planned.name), view, note, options);
+    for (const { stack } of outcome.removed) publishUninstalled(ctx.deps, stack, revision);
+    const toRollBack = new Map<EvaluatedStack, Fault>();
+    for (const planned of work) {
+      if (outcome.notStarted.includes(planned.name)) continue;
+      const fault = failures.get(planned.name) ?? null;
+      const conclusion = await concludeDeploy(ctx, planned, fault, view.snapshot);
+      if (fault && conclusion.rollBack) toRollBack.set(planned, fault);
+    }
+    for (const [planned, fault] of toRollBack) await rollBack(ctx, planned, fault, view, note, options);
   }
   await recoverStacks((outcome?.notStarted ?? []).filter((name) => view.interrupted.has(name)));
   if (outcome) await updateWaitingStatuses(ctx, view, outcome, failures);
   const kept: Handover[] = [];
-  const removed: RunRecord[] = [...(outcome?.removed ?? [])];
   const deployed = new Set(outcome?.runs.filter((run) => run.outcome === 'succeeded').map((run) => run.stack));
-  if (options.prune && view.prunePlan.guard === null)
-    for (const applied of view.prunePlan.removable)
-      try {
-        if (removed.some((run) => run.stack === applied.stack)) continue;
-        if (options.stop?.aborted || options.signal?.aborted) break;
-        // Keep a running stack if its successor was not deployed.
-        const handover = view.handovers.find(
-          ({ predecessor, successor }) => predecessor.stack === applied.stack && !deployed.has(successor),
-        );
-        if (handover) {
-          kept.push(handover);
-          if (view.interrupted.has(applied.stack)) await recoverStacks([applied.stack]);
-          continue;
-        }
-        removed.push(await uninstall(ctx, applied, options.trigger, options.signal ?? new AbortController().signal));
-      } catch (error) {
-        failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
-      }
-  return { outcome, removed, kept, failures };
+  const pruned = await uninstallUndeclared(ctx, outgoing, {
+    trigger: options.trigger,
+    revision,
+    signal: options.signal ?? new AbortController().signal,
+    stop: options.stop,
+    // Keep a running stack if its successor was not deployed.
+    shouldKeep: ({ stack }) => {
+      const handover = view.handovers.find(
+        ({ predecessor, successor }) => predecessor.stack === stack && !deployed.has(successor),
+      );
+      if (handover) kept.push(handover);
+      return handover !== undefined;
+    },
+  });
+  for (const [name, fault] of pruned.failures) failures.set(name, fault);
+  await recoverStacks(kept.map(({ predecessor }) => predecessor.stack).filter((name) => view.interrupted.has(name)));
+  return { outcome, removed: [...(outcome?.removed ?? []), ...pruned.removed], kept, failures };
 }
 
 /** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */
 async function rollBack(
   ctx: OperationContext,
   planned: EvaluatedStack,
-  fault: Fault | undefined,
+  fault: Fault,
   view: PlanView,
   note: (line: string) => void,
   options: Pick<DeployOptions, 'signal' | 'stop' | 'progress'>,
 ): Promise<void> {
-  if (!fault || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD' || planned.stack.onFailure !== 'rollback')
-    return;
   const index = await ctx.observer.observe([planned.name]);
   if (!(await recordAutomaticRollback(ctx, await ctx.evaluator.reevaluate(planned, index), fault))) return;
   const [rolledBack] = await ctx.evaluate([planned.name], view.snapshot, index);
@@ -116,7 +124,7 @@ async function rollBack(
     trigger: 'rollback',
   });
   const failed = failures.get(planned.name);
-  await updateDeployStatus(ctx, rolledBack, failed, view.snapshot);
+  await concludeDeploy(ctx, rolledBack, failed ?? null, view.snapshot);
   note(
     `${planned.name}: ${failed ? `the rollback failed too: ${failed.message}` : `rolled back to ${rolledBack.snapshot.revision.commit.slice(0, 7)}`}`,
   );
@@ -154,9 +162,13 @@ async function recoverStack(
   const evaluation = view.evaluations.find((candidate) => candidate.name === name);
   if (evaluation?.kind !== 'judged') return;
   try {
-    const evaluated = await ctx.evaluator.reevaluate(evaluation, await ctx.observer.observe('known'));
-    const hold = view.held.get(name) ?? null;
-    updateStatus(ctx, evaluated, view.snapshot, fault ? { kind: 'failed', fault } : getIdleOutcome(evaluated, hold));
+    const evaluated = await observeAgain(ctx, evaluation);
+    updateStatus(
+      ctx,
+      evaluated,
+      view.snapshot,
+      fault ? { kind: 'failed', fault } : getUndeployedOutcome(ctx, evaluated, view),
+    );
   } catch (error) {
     // The hook's error takes precedence. Neither error stops the other stacks.
     if (!fault) failures.set(name, asFault(error, 'ENGINE_REFUSED'));

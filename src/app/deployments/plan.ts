@@ -2,7 +2,7 @@
 import type { Fault } from '../../core/fault.ts';
 import { orderStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
-import { needsWork, type OperationContext } from '../../operations/context.ts';
+import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
 import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
 import { type HookPreview, previewHooks } from '../../operations/hooks/due-phases.ts';
@@ -12,25 +12,21 @@ import { listInventory, listUndeclared } from '../../operations/lifecycle/invent
 import { type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
-import { findCurrentHold, findPendingRestoreHold } from '../../operations/reconcile/current-hold.ts';
-import {
-  type EvaluatedStack,
-  listChangedStacks,
-  type StackEvaluation,
-} from '../../operations/reconcile/evaluated-stack.ts';
+import { listChangedStacks, type StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import { findHandovers, type Handover } from '../../operations/reconcile/handover.ts';
+import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
+import { listUnguarded } from '../../operations/reconcile/prune.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
-import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { isLocked } from '../../state/leases.ts';
-import { checkSnapshot, fetchFleet } from '../source.ts';
+import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
+import { findHolds, type SelectedWork, selectWork } from './select-work.ts';
 
-export interface PlanView {
+export interface PlanView extends SelectedWork {
   readonly snapshot: FleetSnapshot;
   readonly evaluations: readonly StackEvaluation[];
-  /** The stacks that need a deploy and are neither blocked nor held. */
-  readonly work: readonly EvaluatedStack[];
   /** The hold of each held stack. */
   readonly held: ReadonlyMap<string, Hold>;
   /** Describes each stack's interrupted hooks, which are resumed before anything else. */
@@ -53,17 +49,17 @@ export interface PlanView {
 
 /**
  * `withoutData` also deploys new stacks whose approved restore is pending. With `prune: false`, undeclared stacks are
- * kept.
+ * kept. `obeysWindows` leaves out the changes whose deploy window is closed.
  */
 export async function createPlan(
   ctx: OperationContext,
   stacks: readonly string[] = [],
-  { withoutData = false, prune = true } = {},
+  { withoutData = false, prune = true, obeysWindows = MANUAL_POLICY.obeysWindows } = {},
 ): Promise<PlanView> {
   const snapshot = await fetchFleet(ctx);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
   // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
-  const rejection = await checkSnapshot(ctx, snapshot);
+  const rejection = await checkRevision(ctx, snapshot.revision.commit);
   for (const name of stacks)
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
   const names = stacks.length > 0 ? stacks : declared;
@@ -71,16 +67,13 @@ export async function createPlan(
   const index = await ctx.observer.observe(declared);
   const inventory = listInventory(ctx.deps.store);
   const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
-  const outgoing = prune && prunePlan.guard === null ? prunePlan.removable : [];
+  const outgoing = prune ? listUnguarded(prunePlan) : [];
   const evaluations = await ctx.evaluate(names, snapshot, index, {
     pruned: outgoing,
     undeclared: listUndeclared(snapshot.fleet, inventory),
   });
   const held = await findHolds(ctx, evaluations, snapshot, withoutData);
-  const work = evaluations.filter(
-    (evaluation): evaluation is EvaluatedStack =>
-      evaluation.kind === 'judged' && needsWork(evaluation) && !held.has(evaluation.name),
-  );
+  const { work, waiting } = selectWork(ctx, evaluations, held, { ...MANUAL_POLICY, obeysWindows });
   const handovers = findHandovers(listChangedStacks(evaluations), index, outgoing);
   const layers = orderStacks(snapshot.fleet.stacks, work);
   const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
@@ -93,6 +86,7 @@ export async function createPlan(
     snapshot,
     evaluations,
     work,
+    waiting,
     held,
     interrupted: describeInterrupted(ctx, stacks),
     hooks,
@@ -150,29 +144,5 @@ export async function previewSteps(ctx: OperationContext, view: PlanView): Promi
 }
 
 export function baseDeployOptions(ctx: OperationContext, view: PlanView): Pick<DeployOptions, 'ctx' | 'layers'> {
-  return { ctx: ctx, layers: view.layers };
-}
-
-export async function findHolds(
-  ctx: OperationContext,
-  evaluations: readonly StackEvaluation[],
-  snapshot: FleetSnapshot,
-  withoutData: boolean,
-): Promise<ReadonlyMap<string, Hold>> {
-  const held = new Map<string, Hold>();
-  const unfinished = listUnfinishedRestores(ctx.deps);
-  for (const evaluation of evaluations) {
-    if (evaluation.kind !== 'judged') continue;
-    const hold = findCurrentHold(ctx.deps, evaluation.stack, unfinished);
-    if (hold) held.set(evaluation.name, hold);
-  }
-  const isNew = ({ name }: StackEvaluation): boolean => !held.has(name) && ctx.deps.store.applied(name) === null;
-  if (withoutData || !ctx.deps.trust?.anchor || !evaluations.some(isNew)) return held;
-  const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');
-  const awaited = await findPendingRestores(ctx.deps, snapshot.revision.commit);
-  for (const evaluation of evaluations) {
-    const hold = isNew(evaluation) ? findPendingRestoreHold(ctx.deps, awaited, evaluation.name) : null;
-    if (hold) held.set(evaluation.name, hold);
-  }
-  return held;
+  return { ctx, layers: view.layers };
 }

@@ -1,13 +1,14 @@
 // Uninstalls the stacks that were removed from git.
-import { asFault, Fault } from '../../core/fault.ts';
-import type { RunRecord } from '../../core/status/event.ts';
+import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
-import { listOrphanedVolumes, uninstall } from '../../operations/lifecycle/uninstall.ts';
+import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
+import { type PruneOutcome, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
 import { deleteRequestStack, isTemporaryStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
-import { checkSnapshot, fetchFleet } from '../source.ts';
+import { fetchFleet } from '../source.ts';
 import { assertNotRestoring } from '../stacks/holds.ts';
 import { previewUninstallHooks } from './plan.ts';
 
@@ -20,6 +21,7 @@ export async function previewPrune(
   ctx: OperationContext,
   names: readonly string[] = [],
 ): Promise<{
+  readonly revision: string;
   readonly prunePlan: PrunePlan;
   /** The undeclared stacks that were created by a request and were never in git. */
   readonly byRequest: readonly string[];
@@ -28,7 +30,7 @@ export async function previewPrune(
   readonly blocker: Fault | null;
 }> {
   const snapshot = await fetchFleet(ctx);
-  const rejection = await checkSnapshot(ctx, snapshot);
+  const rejection = await checkRevision(ctx, snapshot.revision.commit);
   if (rejection) throw rejection;
   const { store, settings } = ctx.deps;
   const inventory = listInventory(store);
@@ -45,6 +47,7 @@ export async function previewPrune(
       );
   const unreadable = snapshot.fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
   return {
+    revision: snapshot.revision.commit,
     prunePlan,
     byRequest: listRequestStacks(store, snapshot.fleet).map(({ stack }) => stack),
     lostHooks: (await previewUninstallHooks(ctx, prunePlan)).lost,
@@ -60,24 +63,21 @@ export async function pruneStacks(
   stop: AbortSignal,
   signal: AbortSignal,
   names: readonly string[] = [],
-): Promise<{ readonly removed: readonly RunRecord[]; readonly failures: ReadonlyMap<string, Fault> }> {
-  const { prunePlan, byRequest: requestStacks, blocker } = await previewPrune(ctx, names);
+): Promise<PruneOutcome> {
+  const { revision, prunePlan, byRequest: requestStacks, blocker } = await previewPrune(ctx, names);
   if (blocker) throw blocker;
   if (digest !== prunePlan.digest)
     throw new Fault(
       'PLAN_STALE',
       `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
     );
-  const removed: RunRecord[] = [];
-  const failures = new Map<string, Fault>();
-  for (const applied of prunePlan.removable) {
-    if (stop.aborted) break;
-    try {
-      removed.push(await uninstall(ctx, applied, 'prune', signal));
+  return uninstallUndeclared(ctx, prunePlan.removable, {
+    trigger: 'prune',
+    revision,
+    signal,
+    stop,
+    onRemoved: (applied) => {
       if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.store, applied.stack, false);
-    } catch (error) {
-      failures.set(applied.stack, asFault(error, 'ENGINE_REFUSED'));
-    }
-  }
-  return { removed, failures };
+    },
+  });
 }

@@ -6,16 +6,22 @@ import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
 import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undeclared-status.ts';
-import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
-import { getIdleOutcome, updateStackStatus } from '../../operations/reconcile/update-status.ts';
+import { type Conclusion, conclude } from '../../operations/reconcile/conclude.ts';
+import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
+import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operations/reconcile/decide.ts';
+import { type EvaluatedStack, getEvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
+import { observeAgain } from '../../operations/reconcile/observe-again.ts';
+import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
+import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
+import { updateStackStatus } from '../../operations/reconcile/update-status.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../../operations/source/verify-revision.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { PlanView } from './plan.ts';
 
 /**
- * Updates the status of the stacks that are in sync or held. They are observed again, because the confirmation may
- * have taken a long time. A locked stack is left to the process that holds its lease.
+ * Updates the status of the stacks that are in sync, held or waiting. They are observed again, because the confirmation
+ * may have taken a long time. A locked stack is left to the process that holds its lease.
  */
 export async function updateIdleStatuses(
   ctx: OperationContext,
@@ -33,15 +39,25 @@ export async function updateIdleStatuses(
   for (const planned of untouched) {
     // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
     const evaluated = planned.resolved.unminted.length > 0 ? planned : await ctx.evaluator.reevaluate(planned, index);
-    updateStatus(ctx, evaluated, view.snapshot, getIdleOutcome(evaluated, held.get(planned.name) ?? null));
+    updateStatus(ctx, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, { ...view, held }));
   }
+}
+
+export function getUndeployedOutcome(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  { held, waiting }: Pick<PlanView, 'held' | 'waiting'>,
+): Outcome {
+  const hold = held.get(evaluated.name);
+  if (hold) return getHoldOutcome(hold);
+  return waiting.get(evaluated.name) ?? getIdleOutcome(collectStackFacts(ctx.deps, evaluated, null));
 }
 
 /** Updates the status of the stacks that were skipped because a direct or indirect dependency failed. */
 export async function updateWaitingStatuses(
   ctx: OperationContext,
   view: PlanView,
-  { notStarted: notBegun }: DeployOutcome,
+  { notStarted }: DeployOutcome,
   failures: ReadonlyMap<string, Fault>,
 ): Promise<void> {
   const hasFailed = (name: string): boolean => (failures.get(name)?.code ?? 'CANCELLED') !== 'CANCELLED';
@@ -49,13 +65,13 @@ export async function updateWaitingStatuses(
   // Go through the layers in order, so that each dependency comes before its dependents.
   for (const name of view.layers.flat()) {
     const planned =
-      notBegun.includes(name) && !hasFailed(name) ? view.work.find((work) => work.name === name) : undefined;
+      notStarted.includes(name) && !hasFailed(name) ? view.work.find((work) => work.name === name) : undefined;
     const provider = listRequiredStacks(planned?.dependencies ?? []).find(
       (dependency) => waiting.has(dependency) || hasFailed(dependency),
     );
     if (!planned || provider === undefined) continue;
     waiting.add(name);
-    const evaluated = await ctx.evaluator.reevaluate(planned, await ctx.observer.observe('known'));
+    const evaluated = await observeAgain(ctx, planned);
     updateStatus(ctx, evaluated, planned.snapshot, { kind: 'waiting', provider });
   }
 }
@@ -65,38 +81,30 @@ export async function updateWaitingStatuses(
  */
 export function updateBlockedStatuses(ctx: OperationContext, view: PlanView): void {
   const newest = view.snapshot.revision.commit;
+  const verified = getRevisionVerification(ctx.deps, view.rejection, newest);
   deleteUndeclaredStatus(ctx.deps, view.snapshot.fleet);
   for (const evaluation of view.evaluations)
-    if (evaluation.kind === 'invalid')
+    if (evaluation.kind === 'invalid' || (evaluation.kind === 'refused' && evaluation.stack !== null))
       updateStackStatus(ctx.deps, evaluation.name, {
-        evaluated: null,
+        evaluated: getEvaluatedStack(evaluation),
         newest,
-        outcome: { kind: 'invalid', diagnostics: evaluation.diagnostics },
-        failures: 0,
-      });
-    else if (evaluation.kind === 'refused' && evaluation.stack !== null)
-      updateStackStatus(ctx.deps, evaluation.name, {
-        evaluated: evaluation.evaluated,
-        newest,
-        outcome: { kind: 'failed', fault: evaluation.fault },
+        verified,
+        outcome: getBlockedOutcome(evaluation),
         failures: 0,
       });
 }
 
-export async function updateDeployStatus(
+/** Stores the status that follows from a deploy's result. */
+export async function concludeDeploy(
   ctx: OperationContext,
   planned: EvaluatedStack,
-  fault: Fault | undefined,
-  newest = planned.snapshot,
-): Promise<void> {
-  if (fault?.code === 'CANCELLED') return;
-  const evaluated = await ctx.evaluator.reevaluate(planned, await ctx.observer.observe('known'));
-  const outcome: Outcome = fault
-    ? { kind: 'failed', fault }
-    : planned.diff.situation === 'drift' && planned.diff.changes.length > 0
-      ? { kind: 'healed', healsInARow: 1, changes: planned.diff.changes.length }
-      : { kind: 'deployed' };
-  updateStatus(ctx, evaluated, newest, outcome);
+  fault: Fault | null,
+  newest: FleetSnapshot,
+): Promise<Conclusion> {
+  const facts = collectStackFacts(ctx.deps, planned, findCurrentHold(ctx.deps, planned.stack));
+  const conclusion = conclude(facts, fault, MANUAL_POLICY);
+  if (conclusion.outcome) updateStatus(ctx, await observeAgain(ctx, planned), newest, conclusion.outcome);
+  return conclusion;
 }
 
 export function updateStatus(

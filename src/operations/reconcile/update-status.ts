@@ -1,5 +1,4 @@
 // Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
-import type { Hold } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
@@ -18,17 +17,6 @@ export const readHealTimes = ({ store }: Dependencies, stack: string): readonly 
   (store.value(`heals/${stack}`) as number[] | null) ?? [];
 
 /**
- * Returns the outcome for a stack that is not deployed in this reconcile: it is held, has unrepaired drift, or is in
- * sync.
- */
-export function getIdleOutcome({ stack, diff }: EvaluatedStack, hold: Hold | null): Outcome {
-  if (hold) return { kind: hold.kind, reason: hold.reason, untilMs: hold.untilMs };
-  const changes = diff.changes.length;
-  if (changes > 0) return { kind: 'drift-found', policy: stack.drift === 'off' ? 'off' : 'warn', changes };
-  return { kind: 'in-sync' };
-}
-
-/**
  * The conditions describe the evaluated commit, because a newer one may have arrived since. For a rolled back stack
  * they describe the rejected commit. Without an evaluation they describe `newest`, the newest verified revision.
  */
@@ -38,8 +26,8 @@ export function updateStackStatus(
   result: {
     readonly evaluated: EvaluatedStack | null;
     readonly newest: string;
-    /** The verification result of the newest commit. The default is that verification is disabled. */
-    readonly verified?: RevisionVerification;
+    /** The verification result of the newest commit. */
+    readonly verified: RevisionVerification;
     readonly outcome: Outcome;
     readonly failures: number;
   },
@@ -54,7 +42,7 @@ export function updateStackStatus(
     revision,
     appliedRevision: store.applied(stack)?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
-    verified: result.verified ?? { kind: 'disabled' },
+    verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
     health: evaluated

@@ -4,9 +4,16 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type { Store } from '../../ports/store.ts';
 import { mergeGenerations, putGeneration, putRetainedData } from '../../state/data-generations.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { RestorePhase, RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
-import { computeSyntheticId, deleteSyntheticCommits, putSyntheticCommit, releaseRestorePins } from '../../state/synthetic-commits.ts';
+import {
+  computeSyntheticId,
+  deleteSyntheticCommits,
+  putSyntheticCommit,
+  releaseRestorePins,
+} from '../../state/synthetic-commits.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
@@ -20,16 +27,21 @@ import { updateStackStatus } from '../reconcile/update-status.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { getRevisionVerification } from '../source/verify-revision.ts';
+import { withLeases } from '../with-leases.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { isInOverlay } from './plan/discards.ts';
-import { createRestoreRecord, getRestoreRecord, listUnfinishedRestores, restoreKey, restorePin } from './restore-record.ts';
+import {
+  createRestoreRecord,
+  getRestoreRecord,
+  listUnfinishedRestores,
+  restoreKey,
+  restorePin,
+} from './restore-record.ts';
 import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { RESTORE_GRACE_MS, safetyPin } from './retained-data.ts';
 import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
-import { assertLeasesHeld } from '../../state/lease-scope.ts';
-import { withLeases } from '../with-leases.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -197,6 +209,7 @@ class RestoreRun {
       updateStackStatus(this.#deps, target, {
         evaluated: after,
         newest: commit,
+        verified: getRevisionVerification(this.#deps, null, commit),
         outcome: { kind: 'deployed' },
         failures: 0,
       });

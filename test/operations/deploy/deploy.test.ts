@@ -115,7 +115,13 @@ describe('converging', () => {
     expect(shop.snapshot.revision.commit).toBe(good);
     sim.source.push({ 'README.md': 'newer' });
     const newest = await sim.source.fetch();
-    updateStackStatus(sim.deps, 'shop', { evaluated: shop, newest, outcome: { kind: 'in-sync' }, failures: 0 });
+    updateStackStatus(sim.deps, 'shop', {
+      evaluated: shop,
+      newest,
+      verified: { kind: 'disabled' },
+      outcome: { kind: 'in-sync' },
+      failures: 0,
+    });
     const ready = sim.deps.store.conditions('shop').find((condition) => condition.type === 'Ready');
     expect(ready).toMatchObject({ reason: 'RolledBack', revision: snapshot.revision.commit });
   });

@@ -1,0 +1,70 @@
+// Selects the stacks that a manual run deploys, and those that it leaves held or waiting.
+import { listRequiredStacks } from '../../core/plan/dependencies.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { Outcome } from '../../core/status/outcome.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import {
+  findDeployHold,
+  findPendingRestoreHold,
+  NO_PENDING_RESTORES,
+} from '../../operations/reconcile/current-hold.ts';
+import { decide } from '../../operations/reconcile/decide.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { Policy } from '../../operations/reconcile/policy.ts';
+import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
+import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+
+export interface SelectedWork {
+  /** The stacks that need a deploy and are neither blocked, held nor waiting. */
+  readonly work: readonly EvaluatedStack[];
+  /** The stacks that wait for a deploy window: their own, or that of a dependency. */
+  readonly waiting: ReadonlyMap<string, Outcome>;
+}
+
+export function selectWork(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  held: ReadonlyMap<string, Hold>,
+  policy: Policy,
+): SelectedWork {
+  const due: EvaluatedStack[] = [];
+  const waiting = new Map<string, Outcome>();
+  for (const evaluation of evaluations) {
+    if (evaluation.kind !== 'judged') continue;
+    const decision = decide(collectStackFacts(ctx.deps, evaluation, held.get(evaluation.name) ?? null), policy);
+    if (decision.kind === 'wait') waiting.set(evaluation.name, decision.outcome);
+    else if (decision.kind !== 'skip') due.push(evaluation);
+  }
+  // A new version must not overtake its dependency's. The loop also visits the entries that it adds.
+  for (const provider of waiting.keys())
+    for (const { name, diff, dependencies } of due)
+      if (diff.situation !== 'drift' && listRequiredStacks(dependencies).includes(provider))
+        waiting.set(name, { kind: 'waiting', provider });
+  return { work: due.filter(({ name }) => !waiting.has(name)), waiting };
+}
+
+/** `withoutData` ignores the pending restores of new stacks. */
+export async function findHolds(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  snapshot: FleetSnapshot,
+  withoutData: boolean,
+): Promise<ReadonlyMap<string, Hold>> {
+  const { deps } = ctx;
+  let pending = NO_PENDING_RESTORES;
+  if (!withoutData && deps.trust?.anchor && evaluations.some(({ name }) => deps.store.applied(name) === null)) {
+    const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');
+    pending = await findPendingRestores(deps, snapshot.revision.commit);
+  }
+  const unfinished = listUnfinishedRestores(deps);
+  const held = new Map<string, Hold>();
+  for (const evaluation of evaluations) {
+    const hold =
+      evaluation.kind === 'judged'
+        ? findDeployHold(deps, evaluation.stack, pending, unfinished)
+        : findPendingRestoreHold(deps, pending, evaluation.name);
+    if (hold) held.set(evaluation.name, hold);
+  }
+  return held;
+}
