@@ -7,6 +7,7 @@ import { formatStackDiff } from '../../core/plan/format.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import type { Outcome } from '../../core/status/outcome.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic, plural, sortDiagnosticsByPosition } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
@@ -81,6 +82,7 @@ export function formatPlan(io: Painter, view: PlanView): string {
         ...paintDiff(io, formatStackDiff(stack.diff)),
         ...formatHooks(io, view, stack.name),
         ...(hold ? [`    ${io.paint('yellow', formatHold(hold))}; these changes are not applied`] : []),
+        ...formatWaiting(io, view.waiting.get(stack.name)),
         '',
       );
   }
@@ -162,9 +164,21 @@ function formatSummary(view: PlanView): string {
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
   const held = view.evaluations.filter((stack) => stack.kind === 'judged' && view.held.has(stack.name)).length;
   if (held > 0) parts.push(`${held} held`);
+  if (view.waiting.size > 0) parts.push(`${view.waiting.size} waiting for a deploy window`);
   const withErrors = view.evaluations.filter((stack) => stack.kind !== 'judged').length;
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
+}
+
+function formatWaiting(io: Painter, outcome: Outcome | undefined): string[] {
+  if (outcome === undefined) return [];
+  const until =
+    outcome.kind === 'outside-window' && outcome.nextOpenMs > 0
+      ? ` until ${new Date(outcome.nextOpenMs).toISOString()}`
+      : '';
+  const reason =
+    outcome.kind === 'waiting' ? `waiting for stack ${outcome.provider}` : `outside the deploy window${until}`;
+  return [`    ${io.paint('yellow', reason)}; run \`windlass apply\` to deploy now`];
 }
 
 export function formatHold(hold: Hold): string {

@@ -14,7 +14,7 @@ export const command: Command = {
   path: ['reconcile'],
   summary: 'fetch the source and reconcile now',
   details:
-    'Triggers the running controller, which also evaluates requests. Without a controller, reconciles once in this process, which neither prunes stacks nor executes requests.',
+    'Triggers the running controller, which also evaluates requests. Without a controller, reconciles once in this process, which neither prunes stacks nor executes requests. Deploy windows apply either way; `windlass apply` overrides them.',
   usage: 'STACK | --all',
   example: 'windlass reconcile shop --wait',
   arity: [0, 1],
@@ -88,7 +88,7 @@ async function reconcileLocally(
   stack: string,
 ): Promise<number> {
   io.log('no controller is running on this state directory; reconciling once in this process');
-  const view = await app.plan(stack === '' ? [] : [stack], { prune: false });
+  const view = await app.plan(stack === '' ? [] : [stack], { prune: false, obeysWindows: true });
   // Uninstalling is left to `apply`, which asks for confirmation.
   const plan = { ...view, gone: { ...view.prunePlan, removable: [], guard: null } };
   io.log(formatPlan(io.stderrPainter, plan));
