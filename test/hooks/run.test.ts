@@ -26,7 +26,7 @@ describe('a hook run', () => {
     world.scripts.set('check', { lines: ['login fits', `  ${HALT} `] });
     const actions = world.plan('post_install', [{ job: 'check' }, ...around], { check: {}, work: {}, after: {} });
     const result = await world.run(world.start(actions).result);
-    expect(result).toMatchObject({ outcome: 'halted', isGood: true, fault: null });
+    expect(result).toMatchObject({ outcome: 'halted', isSuccessful: true, fault: null });
     expect(world.effects).toEqual(['check started', 'check ended 0']);
     expect(result.state.captured).toEqual({});
   });
@@ -341,7 +341,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
 
   it('when the job can never be stopped: the run ends as restoreFailed', async () => {
     const { world, result } = await run({ durationMs: 36_000_000, unkillable: true });
-    expect(result).toMatchObject({ outcome: 'restoreFailed', isGood: false });
+    expect(result).toMatchObject({ outcome: 'restoreFailed', isSuccessful: false });
     expect(result.fault).toMatchObject({ code: 'RESTORE_FAILED', retry: 'person' });
     expect(result.fault?.message).toMatch(/job work .*may still be running/);
     expect(result.state.leftovers).toEqual([{ actionId: '2', attempt: 1 }]);

@@ -21,7 +21,7 @@ import { acquireLeases } from '../../../src/state/leases.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
-vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ lookAtTrust: async () => trustMock.load() }));
+vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ loadTrustSnapshot: async () => trustMock.load() }));
 
 const compose = (name: string): Record<string, string> => ({
   [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\ngroup: shop\n',

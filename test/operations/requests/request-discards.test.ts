@@ -8,7 +8,7 @@ import { windlass } from '../../cli/fake-terminal.ts';
 import { RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
-vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ lookAtTrust: async () => trustMock.load() }));
+vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ loadTrustSnapshot: async () => trustMock.load() }));
 
 const COMPOSE =
   'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data", "cache:/cache"] } }\nvolumes: { data: {}, cache: {} }\n';
