@@ -30,6 +30,8 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
 /** Libraries that only the listed folders may import. */
 const CONFINED: Record<string, readonly string[]> = {
+  pino: ['cli'],
+  diff: ['core/diff'],
   execa: ['adapters/process'],
   xstate: ['hooks', 'core/request'],
   'isomorphic-git': ['adapters/git'],

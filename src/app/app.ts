@@ -13,7 +13,7 @@ import { drillStack } from './backups/drill.ts';
 import { openArchives } from './backups/list.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
 import { acceptWithoutDeploy, applyPlan } from './deployments/apply-plan.ts';
-import { diffStack } from './deployments/diff.ts';
+import { diffFiles, diffStack } from './deployments/diff.ts';
 import { createPlan, previewSteps } from './deployments/plan.ts';
 import { previewPrune, pruneStacks } from './deployments/prune.ts';
 import { updateBlockedStatuses } from './deployments/record-status.ts';
@@ -76,6 +76,7 @@ export class App {
   readonly status = this.#bind(listStatuses);
   readonly getStackStatus = this.#bind(getStackStatus);
   readonly diff = this.#bind(diffStack);
+  readonly diffFiles = this.#bind(diffFiles);
   readonly resolveFiles = this.#bind(resolveFiles);
   readonly controller = this.#bind(findController);
   readonly triggerReconcile = this.#bind(triggerReconcile);

@@ -1,5 +1,6 @@
 // Runs scheduled backups, one at a time, and applies the `keep` policy after each.
 import { asFault, type Fault } from '../core/fault.ts';
+import type { Log } from '../core/status/log-entry.ts';
 import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { backup } from '../operations/backup/backup.ts';
 import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/backup/backup-schedule.ts';
@@ -14,7 +15,7 @@ export interface BackupScheduleOptions {
   /** Requests a reconcile of the stack. */
   readonly hint: (stack: string) => void;
   readonly emit: (stack: string, level: 'info' | 'error', reason: string, message: string) => void;
-  readonly log: (line: string) => void;
+  readonly log: Log;
   readonly signal: AbortSignal;
 }
 
@@ -44,10 +45,10 @@ export class BackupSchedule {
     this.#isRunning = true;
     try {
       if (!(await isBackupDue(ctx, snapshot, name))) return;
-      const note = (line: string): void => log(`${name}: ${line}`);
+      const note = (line: string): void => log({ level: 'info', stack: name, message: line });
       const result = await backup(ctx, name, { signal, note, trigger: 'schedule' });
       clearBackupFailures(ctx, name);
-      log(`${name}: BackedUp: archive ${result.archive.slice(0, 12)}`);
+      log({ level: 'info', stack: name, reason: 'BackedUp', message: `archive ${result.archive.slice(0, 12)}` });
       await this.#applyRetention(snapshot, name);
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
@@ -64,7 +65,7 @@ export class BackupSchedule {
     const { ctx, log, emit } = this.#options;
     const message = ctx.deps.redact(fault.message);
     if (recordBackupFailure(ctx, name, fault)) emit(name, 'error', 'BackupFailed', message);
-    else log(`error ${name}: BackupFailed: ${message}`);
+    else log({ level: 'error', stack: name, reason: 'BackupFailed', message });
   }
 
   /** Only logs errors, because a surplus archive does not make the backup a failure. */
@@ -75,10 +76,15 @@ export class BackupSchedule {
       const removed = (await new ArchiveCatalog(ctx.deps).prune(snapshot, name, true)).filter(
         (archive) => !archive.isKept,
       );
-      for (const { id, why } of removed) log(`${name}: removed archive ${id.slice(0, 12)}: ${why.join(', ')}`);
+      for (const { id, why } of removed)
+        log({ level: 'info', stack: name, message: `removed archive ${id.slice(0, 12)}: ${why.join(', ')}` });
     } catch (error) {
       const { message } = asFault(error, 'ARCHIVE_FAILED');
-      log(`error ${name}: cannot remove the archives that exceed \`keep\`: ${ctx.deps.redact(message)}`);
+      log({
+        level: 'error',
+        stack: name,
+        message: `cannot remove the archives that exceed \`keep\`: ${ctx.deps.redact(message)}`,
+      });
     }
   }
 }

@@ -2,6 +2,7 @@
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 import { Fault } from '../core/fault.ts';
 import { backoffMs } from '../core/status/backoff.ts';
+import type { Log } from '../core/status/log-entry.ts';
 import type { Observer } from '../engine/observer.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
@@ -35,7 +36,7 @@ export interface ControllerOptions {
   readonly intervalMs: number;
   /** Returns the observer that logs the progress of a stack's deploy. */
   readonly progress?: (stack: string) => Observer;
-  readonly log: (line: string) => void;
+  readonly log: Log;
 }
 
 /** The most stacks reconciled at once, including waiting ones. Only `concurrency` of them change the engine. */

@@ -21,7 +21,8 @@ export class DrillSchedule {
       for (const name of snapshot.fleet.layers.flat())
         if (!signal.aborted && isDrillDue(ctx, snapshot, name)) await this.#runDrill(name);
     } catch (error) {
-      if (!signal.aborted) log(`error drills: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+      if (!signal.aborted)
+        log({ level: 'error', message: `drills: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}` });
     }
   }
 
@@ -30,24 +31,34 @@ export class DrillSchedule {
     const { ctx, log, signal } = this.#options;
     try {
       for (const name of await cleanUpInterruptedDrills(ctx, signal))
-        log(`${name}: cleaned up after an interrupted drill`);
+        log({ level: 'info', stack: name, message: 'cleaned up after an interrupted drill' });
     } catch (error) {
-      if (!signal.aborted) log(`error drills: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+      if (!signal.aborted)
+        log({ level: 'error', message: `drills: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}` });
     }
   }
 
   async #runDrill(name: string): Promise<void> {
     const { ctx, log, signal } = this.#options;
     try {
-      const result = await drill(ctx, name, { signal, trigger: 'schedule', note: (line) => log(`${name}: ${line}`) });
+      const result = await drill(ctx, name, {
+        signal,
+        trigger: 'schedule',
+        note: (line) => log({ level: 'info', stack: name, message: line }),
+      });
       updateDrillBackoff(ctx, name, null);
-      log(`${name}: Drilled: archive ${result.archive.slice(0, 12)}: ${result.message}`);
+      log({
+        level: 'info',
+        stack: name,
+        reason: 'Drilled',
+        message: `archive ${result.archive.slice(0, 12)}: ${result.message}`,
+      });
     } catch (error) {
       const fault = asFault(error, 'RESTORE_FAILED');
       // The drill was cancelled, or a manual drill is running. It stays due.
       if (signal.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
       updateDrillBackoff(ctx, name, fault);
-      log(`error ${name}: DrillFailed: ${ctx.deps.redact(fault.message)}`);
+      log({ level: 'error', stack: name, reason: 'DrillFailed', message: ctx.deps.redact(fault.message) });
     }
   }
 }

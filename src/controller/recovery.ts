@@ -109,7 +109,7 @@ export class Recovery {
   }
 
   async #recoverStack(stack: string): Promise<void> {
-    const note = (line: string): void => this.#scope.reporter.log(`${stack}: ${line}`);
+    const note = (line: string): void => this.#scope.reporter.log(line, { stack });
     try {
       await resumeInterruptedWork(this.#scope.ctx, stack, {
         signal: this.#scope.stop,
@@ -140,7 +140,7 @@ export class Recovery {
       (restore) => !isRestoreRunning(this.#scope.deps, restore.id) && !this.#recovering.has(restore.plan.target),
     ))
       try {
-        this.#scope.reporter.log(`${plan.target}: resuming the interrupted restore ${id}`);
+        this.#scope.reporter.log(`resuming the interrupted restore ${id}`, { stack: plan.target });
         await resumeRestore(this.#scope.ctx, id, buildRestoreOptions(this.#scope.ctx, { signal }, `restore ${id}`));
       } catch (error) {
         const fault = asFault(error, 'RESTORE_FAILED');

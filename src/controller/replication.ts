@@ -1,6 +1,7 @@
 // Copies archives to the replicas in the background. Each replica has its own backoff and never delays or fails a
 // backup.
 import { asFault } from '../core/fault.ts';
+import type { Log } from '../core/status/log-entry.ts';
 import { isReplicaBehind, listReplicaStatuses, replicateAndRecord } from '../operations/archive/replicate.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 
@@ -12,7 +13,7 @@ const FULL_CHECK_MS = 6 * 3600_000;
 export interface ReplicationOptions {
   readonly deps: Dependencies;
   readonly emit: (level: 'info' | 'error', reason: string, message: string) => void;
-  readonly log: (line: string) => void;
+  readonly log: Log;
   readonly signal: AbortSignal;
 }
 
@@ -40,23 +41,31 @@ export class Replication {
         if (replica && isDue && !signal.aborted) await this.#replicate(replica);
       }
     } catch (error) {
-      if (!signal.aborted) log(`error replicas: ${deps.redact(asFault(error, 'ARCHIVE_FAILED').message)}; will retry`);
+      if (!signal.aborted)
+        log({
+          level: 'error',
+          message: `replicas: ${deps.redact(asFault(error, 'ARCHIVE_FAILED').message)}; will retry`,
+        });
     }
   }
 
   async #replicate(replica: Parameters<typeof replicateAndRecord>[1]): Promise<void> {
     const { deps, emit, log, signal } = this.#options;
-    const { done, fault, shouldReport: isNews } = await replicateAndRecord(deps, replica, { signal, note: log });
+    const {
+      done,
+      fault,
+      shouldReport: isNews,
+    } = await replicateAndRecord(deps, replica, { signal, note: (message) => log({ level: 'info', message }) });
     if (fault === null) {
       const count = done?.archives.length ?? 0;
       const message = `replica ${replica.name} is up to date${count > 0 ? `; archives copied: ${count}` : ''}`;
       if (isNews) emit('info', 'Replicated', message);
-      else if (count > 0) log(message);
+      else if (count > 0) log({ level: 'info', message });
       return;
     }
     if (signal.aborted || fault.code === 'CANCELLED') return;
     const message = `replica ${replica.name}: ${deps.redact(fault.message)}`;
     if (isNews) emit('error', 'ReplicationFailed', message);
-    else log(`error ReplicationFailed: ${message}`);
+    else log({ level: 'error', reason: 'ReplicationFailed', message });
   }
 }

@@ -1,5 +1,6 @@
 import { asFault } from '../core/fault.ts';
 import type { StackEvent } from '../core/status/event.ts';
+import type { Log, LogEntry } from '../core/status/log-entry.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
@@ -12,7 +13,7 @@ export interface ReporterOptions {
   readonly revision: ActiveRevision;
   readonly queue: Queue;
   readonly stop: AbortSignal;
-  readonly log: (line: string) => void;
+  readonly log: Log;
 }
 
 export class Reporter {
@@ -22,22 +23,22 @@ export class Reporter {
     this.#options = options;
   }
 
-  log(line: string): void {
-    this.#options.log(line);
+  log(message: string, fields: Partial<Omit<LogEntry, 'message'>> = {}): void {
+    this.#options.log({ level: 'info', ...fields, message: this.#options.deps.redact(message) });
   }
 
-  logError(subject: string, message: string): void {
-    this.log(`error ${subject}: ${this.#options.deps.redact(message)}`);
+  logError(stack: string, message: string): void {
+    this.log(message, { level: 'error', stack });
   }
 
   /** Logs an internal error, such as a full disk. The next poll or scheduled resync retries the work. */
   logInternalError(activity: string, error: unknown): void {
     if (this.#options.stop.aborted) return;
-    this.logError(`${activity} failed`, `${asFault(error, 'FILES_FAILED').message}; will retry`);
+    this.log(`${activity} failed: ${asFault(error, 'FILES_FAILED').message}; will retry`, { level: 'error' });
   }
 
   logEvent({ stack, level, reason, message }: StackEvent): void {
-    this.log(`${level === 'info' ? '' : `${level} `}${stack}: ${reason}${message ? `: ${message}` : ''}`);
+    this.log(message, { level, stack, reason });
   }
 
   emit(stack: string, level: StackEvent['level'], reason: string, message: string): void {

@@ -26,14 +26,16 @@ export class RequestRunner {
     try {
       const { runRequests } = await import('../operations/requests/run-requests.ts');
       const isBusy = (stack: string): boolean => this.#deploys.has(stack) || this.#recovery.isRecovering(stack);
-      const { ran } = await runRequests(ctx, tip, abort, isBusy, (line) => reporter.log(line));
+      const { ran } = await runRequests(ctx, tip, abort, isBusy, (line, level = 'info') =>
+        reporter.log(line, { level }),
+      );
       const before = revision.pendingRestores;
       if (before.stacks.size > 0 || before.unknown !== null) await revision.loadPendingRestores(tip);
       const { stacks, unknown } = revision.pendingRestores;
       const hasFewerPending = stacks.size < before.stacks.size || (before.unknown !== null && unknown === null);
       return ran.length > 0 || hasFewerPending;
     } catch (error) {
-      reporter.logError('requests', asFault(error, 'ENGINE_REFUSED').message);
+      reporter.log(`requests: ${asFault(error, 'ENGINE_REFUSED').message}`, { level: 'error' });
       return false;
     }
   }

@@ -138,7 +138,9 @@ export class StackReconciler {
     // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
     // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.
     if (isLockedExclusively(deps, name)) return { kind: 'after', ms: RETRY_MS };
-    reporter.log(`${name}: ${decision.kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${run.trigger})`);
+    reporter.log(`${decision.kind} ${evaluated.snapshot.revision.commit.slice(0, 7)} (${run.trigger})`, {
+      stack: name,
+    });
     // Check the holds again just before the lease is taken, because a restore may have started.
     const hold = revision.findHold(stack);
     if (hold) return reporter.updateStatus(name, evaluated, getHoldOutcome(hold));

@@ -116,6 +116,7 @@ describe('usage errors', () => {
     [['wait', 'shop', '--timeout', 'soon'], /--timeout takes a duration/],
     [['wait', 'shop', '--revision', 'main'], /--revision takes a commit id/],
     [['history', '--limit', 'all'], /--limit takes a whole number/],
+    [['run', '--log-format', 'xml'], /--log-format takes text or json/],
     [['run', '--poll', '0'], /--poll .*at least 1s/],
     [['stack', 'scale', 'shop', 'web'], /expected SERVICE=N/],
     [['stack', 'scale', 'shop', 'web=-1'], /expected SERVICE=N/],

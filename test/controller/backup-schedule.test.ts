@@ -5,6 +5,7 @@ import { App } from '../../src/app/app.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { formatLogEntry } from '../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../src/operations/archive/catalog.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -48,7 +49,7 @@ async function setUp(files: Readonly<Record<string, string>> = { 'stacks/shop/st
       deps: sim.deps,
       pollMs: HOUR,
       intervalMs: HOUR,
-      log: (line) => void log.push(line),
+      log: (entry) => void log.push(formatLogEntry(entry)),
     });
     await sim.run(controller.start());
     cleanups.push(() => sim.run(controller.stop()));

@@ -5,10 +5,10 @@ import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { App } from '../../src/app/app.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
+import { formatLogEntry } from '../../src/core/status/log-entry.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
-import { leaseName } from '../../src/state/stack-lease.ts';
 import { holdUnrestoredStacks } from '../../src/operations/requests/pending-restores.ts';
 import { planPurge, purge } from '../../src/operations/requests/purge.ts';
 import { runClone } from '../../src/operations/restore/clone/clone.ts';
@@ -18,6 +18,7 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
 import type { Store } from '../../src/ports/store.ts';
 import { getGeneration } from '../../src/state/data-generations.ts';
+import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
 import { getSyntheticCommit } from '../../src/state/synthetic-commits.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
@@ -64,7 +65,12 @@ describe('a stack created by a request', () => {
   ): Promise<string[]> {
     const log: string[] = [];
     const deps = { ...world.sim.deps, ...change };
-    const controller = new Controller({ deps, pollMs: 1_000, intervalMs, log: (line) => log.push(line) });
+    const controller = new Controller({
+      deps,
+      pollMs: 1_000,
+      intervalMs,
+      log: (entry) => void log.push(formatLogEntry(entry)),
+    });
     cleanups.push(() => world.sim.run(controller.stop()));
     await world.sim.run(controller.start());
     return log;

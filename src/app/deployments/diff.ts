@@ -1,7 +1,8 @@
 // Compares one stack in git with what is running.
+import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { fetchFleet } from '../source.ts';
 import { createPlan } from './plan.ts';
@@ -15,6 +16,11 @@ export async function diffStack(ctx: OperationContext, name: string): Promise<St
   const { evaluations, rejection } = await createPlan(ctx, [name]);
   if (rejection) throw rejection;
   return requireEvaluation(name, evaluations);
+}
+
+export async function diffFiles(ctx: OperationContext, evaluated: EvaluatedStack): Promise<MountedFilesDiff> {
+  const { diffMountedFiles } = await import('../../operations/mounted-files/diff-files.ts');
+  return diffMountedFiles(ctx, evaluated);
 }
 
 export function requireEvaluation(name: string, [evaluation]: readonly StackEvaluation[]): StackEvaluation {

@@ -1,5 +1,6 @@
 // Runs the controller in this process.
 import { Controller } from '../../controller/controller.ts';
+import type { Log } from '../../core/status/log-entry.ts';
 import type { Observer } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
 
@@ -8,7 +9,7 @@ export function createController(
   options: {
     readonly pollMs: number;
     readonly intervalMs: number;
-    readonly log: (line: string) => void;
+    readonly log: Log;
     readonly progress?: (stack: string) => Observer;
   },
 ): Controller {

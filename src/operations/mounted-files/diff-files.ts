@@ -7,12 +7,12 @@ import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
 import type { Desired, MountedContent } from '../../core/state/desired.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
+import { getGeneration } from '../../state/data-generations.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, pathWithin } from '../resolve/paths.ts';
-import { getGeneration } from '../restore/data-generations.ts';
 
 const MAX_FILE_BYTES = 256 * 1024;
 const MAX_FILES = 50;

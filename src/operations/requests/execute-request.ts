@@ -5,18 +5,28 @@ import { advanceRequest } from '../../core/request/transitions.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Receipt } from '../../ports/ledger.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { runUnfenced } from '../../state/lease-scope.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { OperationContext } from '../context.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+import { withLeases } from '../with-leases.ts';
 import { holdUnrestoredStacks, intentKey, listRequestTargets } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
-import { computeOperationDigest, describeOperationChanges, executeRequestOperation, findConflictingRecord, getOperationStack, listOperationLeases, listOperationStacks, listRestoreTargets, planRequestOperation } from './request-operation.ts';
+import {
+  computeOperationDigest,
+  describeOperationChanges,
+  executeRequestOperation,
+  findConflictingRecord,
+  getOperationStack,
+  listOperationLeases,
+  listOperationStacks,
+  listRestoreTargets,
+  planRequestOperation,
+} from './request-operation.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
-import { runUnfenced } from '../../state/lease-scope.ts';
-import { withLeases } from '../with-leases.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 /** These faults are transient: the request is retried instead of failed. */
 const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
@@ -254,7 +264,7 @@ export async function resumeClaimedRequests(
       if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;
       // Lease conflicts and engine outages are transient and are reported elsewhere.
       if (error.code !== 'LOCK_HELD' && error.code !== 'ENGINE_UNREACHABLE')
-        log(redact(`error request ${snapshot.id}: ${error.message}; retrying at the next poll`));
+        log(redact(`request ${snapshot.id}: ${error.message}; retrying at the next poll`), 'error');
     }
   }
   return { done, isStale: isStale || done.length > 0 };

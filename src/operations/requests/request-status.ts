@@ -2,6 +2,7 @@
 import type { FaultCode } from '../../core/fault.ts';
 import { isTerminal, type RequestEvent, type RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { advanceRequest, applyEvaluation, createRequestSnapshot } from '../../core/request/transitions.ts';
+import type { LogEntry } from '../../core/status/log-entry.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
@@ -13,7 +14,7 @@ import { intentKey } from './pending-restores.ts';
 const WAITING_REASON = 'waits';
 
 /** Receives a redacted log line as soon as the change happens. */
-export type RequestLog = (line: string) => void;
+export type RequestLog = (line: string, level?: LogEntry['level']) => void;
 
 /** Updates the stored snapshot from the evaluation, and emits an event if the state or reason changed. */
 export function recordEvaluation(
@@ -109,13 +110,14 @@ export function finishRequest(
 ): RequestSnapshot {
   const { store, redact } = ctx.deps;
   store.deleteValue(intentKey(snapshot.id));
+  const level = snapshot.state === 'succeeded' ? 'info' : 'error';
   publishEvent(ctx.deps, {
     stack,
-    level: snapshot.state === 'succeeded' ? 'info' : 'error',
+    level,
     reason: 'Request',
     message: `${snapshot.id} ${snapshot.state}: ${snapshot.detail}`,
     revision: trust.tip,
   });
-  log(redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`));
+  log(redact(`request ${snapshot.id} ${snapshot.state}${snapshot.detail === '' ? '' : `: ${snapshot.detail}`}`), level);
   return snapshot;
 }

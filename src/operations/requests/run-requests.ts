@@ -26,9 +26,9 @@ export async function runRequests(
 ): Promise<RunRequestsResult> {
   let trust = await loadTrustSnapshot(ctx.deps, tip);
   const lines: string[] = [];
-  const report: RequestLog = (line) => {
+  const report: RequestLog = (line, level) => {
     lines.push(line);
-    log(line);
+    log(line, level);
   };
   // Record every request's status up front, so that a long operation does not delay it.
   const recordAll = (): void => {

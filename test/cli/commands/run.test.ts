@@ -1,5 +1,5 @@
 // Tests the log output of `windlass run`.
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { windlass } from '../fake-terminal.ts';
 
@@ -22,4 +22,39 @@ it('the controller logs each hook action of a deploy', async () => {
   } finally {
     sim.dispose();
   }
+});
+
+const parseLines = (text: string): unknown[] =>
+  text
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+
+it('logs JSON lines with the level, stack and reason as fields, and redacts only their values', async () => {
+  const sim = new SimEnvironment();
+  onTestFinished(() => sim.dispose());
+  sim.source.push({ 'stacks/shop/compose.yaml': 'services:\n  web: { image: hunter2:1, pull_policy: never }\n' });
+  const stop = new AbortController();
+  const redact = (text: string) => text.replaceAll(/hunter2|level/g, '[redacted]');
+  const run = windlass(sim, ['run', '--log-format', 'json'], { stop: stop.signal, redact });
+  while (sim.deps.store.runs({ stack: 'shop', outcome: 'failed' }).length === 0) await sim.run(sim.clock.sleep(100));
+  stop.abort();
+  const entries = parseLines((await sim.run(run)).err);
+  const time = expect.stringMatching(/^\d{4}-.*Z$/);
+  expect(entries).toContainEqual({ level: 'info', time, msg: 'ready' });
+  expect(entries).toContainEqual({
+    level: 'error',
+    time,
+    stack: 'shop',
+    reason: 'ImageMissing',
+    msg: expect.stringContaining('[redacted]:1'),
+  });
+});
+
+it('logs a fatal error as JSON with its code and without colour', async () => {
+  const { code, err } = await windlass(null, ['run', '--log-format', 'json', '--poll', '0'], { tty: true });
+  expect(code).toBe(3);
+  expect(parseLines(err)).toMatchObject([
+    { level: 'error', code: 'USAGE', msg: expect.stringMatching(/^error\[USAGE\]/) },
+  ]);
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
+import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { getLastDrillTime } from '../../../src/operations/archive/verification-records.ts';
 import {
@@ -248,7 +249,7 @@ describe('a schedule of drills', () => {
     const schedule = new DrillSchedule({
       ctx: world.ctx,
       emit: () => {},
-      log: (line) => void log.push(line),
+      log: (entry) => void log.push(formatLogEntry(entry)),
       signal: never,
     });
     const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());

@@ -4,12 +4,14 @@ import type { Command } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { formatDiagnostic, sortDiagnosticsByPosition } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
+import { formatMountedFiles } from '../../views/file-diff.ts';
 import { paintDiff } from '../../views/plan.ts';
 
 export const command: Command = {
   path: ['diff'],
   summary: 'compare a stack in git with what is running',
-  details: 'Exits with 2 if they differ.',
+  details:
+    'Also shows the lines of mounted text files that changed in git, with secrets masked. Exits with 2 if there are differences.',
   usage: 'STACK',
   example: 'windlass diff shop',
   arity: [1, 1],
@@ -27,6 +29,8 @@ export const command: Command = {
       if (json) io.json(diff);
       else io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
     }
+    const evaluated = result.kind === 'refused' ? result.evaluated : result;
+    if (evaluated && !json) for (const line of formatMountedFiles(io, await app.diffFiles(evaluated))) io.print(line);
     if (result.kind === 'refused') {
       io.log(formatFault(io.stderrPainter, result.fault, { stack: result.name }));
       return toExitCode(result.fault);
