@@ -3,13 +3,8 @@
 import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { ContainerEngine } from '../ports/container-engine.ts';
-import type { Files } from '../ports/files.ts';
-import type { HostFiles } from '../ports/host-files.ts';
-import type { JobRunner } from '../ports/job-runner.ts';
 import type { Net } from '../ports/net.ts';
-import type { Payloads } from '../ports/payloads.ts';
-import type { PlaintextFiles } from '../ports/plaintext-files.ts';
+import type { NodePorts } from '../ports/node.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
 import type { Store } from '../ports/store.ts';
@@ -45,19 +40,12 @@ export interface Settings {
 /** The properties of a node that runtime references can read. */
 export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'internal-ip' | 'hostname', string>>>;
 
-export interface Dependencies {
+/** The node ports belong to the context's node. Use `ctx.forStack` to get those of a stack. */
+export interface Dependencies extends NodePorts {
   readonly clock: Clock;
-  readonly files: Files;
-  readonly plaintextFiles: PlaintextFiles;
-  readonly hostFiles: HostFiles;
-  readonly engine: ContainerEngine;
-  /** Runs the job containers of hooks. */
-  readonly jobs: JobRunner;
   readonly net: Net;
   readonly store: Store;
   readonly state: State;
-  /** Reads and writes volumes as streams. Null if volumes are not accessible. */
-  readonly payloads: Payloads | null;
   readonly archives: ArchiveBackend | null;
   readonly trust: TrustConfig | null;
   readonly vault: Vault | null;

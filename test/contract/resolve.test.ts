@@ -8,7 +8,7 @@ import { Fault } from '../../src/core/fault.ts';
 import { evaluateEnvFile, withoutUnset } from '../../src/core/render/interpolation.ts';
 import { InvalidStack } from '../../src/operations/resolve/invalid-stack.ts';
 import { maskModel } from '../../src/operations/resolve/mask-model.ts';
-import type { Resolved } from '../../src/operations/resolve/resolver.ts';
+import type { Resolved } from '../../src/operations/resolve/resolved.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 type Files = Record<string, string>;

@@ -1,10 +1,11 @@
 // The stored records of a stack: its last successful deploy, its unfinished attempt and its hold. None is kept on
 // containers.
 import type { Desired } from './desired.ts';
+import type { Placement } from './placement.ts';
 
 export type Role = 'running' | 'completed';
 
-export interface Applied {
+export interface Applied extends Placement {
   readonly stack: string;
   readonly project: string;
   readonly desired: Desired;

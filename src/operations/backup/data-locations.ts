@@ -18,7 +18,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getProjectDir, getTreeDir } from '../resolve/paths.ts';
-import type { Resolved } from '../resolve/resolver.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
 

@@ -16,7 +16,7 @@ import { createHookJournal } from '../../state/hook-journal.ts';
 import type { OperationContext } from '../context.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
-import type { Resolved } from '../resolve/resolver.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
 import { isOneShot } from './validate-references.ts';

@@ -6,7 +6,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import type { Resolved } from '../resolve/resolver.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 import { isObjectMissing } from '../source/accept-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { type HookPreview, previewPhases } from './due-phases.ts';

@@ -12,7 +12,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { Source } from '../../ports/source.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
-import type { Resolved } from '../resolve/resolver.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 export interface ResolvedStack {

@@ -7,7 +7,7 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { Health } from '../../core/status/health.ts';
-import type { Resolved } from '../resolve/resolver.ts';
+import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 export interface EvaluatedStack {

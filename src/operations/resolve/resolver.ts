@@ -1,13 +1,10 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
 import { Fault } from '../../core/fault.ts';
-import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { Variant } from '../../core/render/variant.ts';
-import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Desired, Model } from '../../core/state/desired.ts';
+import type { Model } from '../../core/state/desired.ts';
 import { getGeneration } from '../../state/data-generations.ts';
-import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
@@ -16,26 +13,10 @@ import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { runPipeline } from './pipeline.ts';
 import { Resolution, type ResolveRequest } from './resolution.ts';
+import type { Resolved } from './resolved.ts';
 
 /** More parallel runs of `docker compose config` gain nothing on two cores. */
 const MAX_PARALLEL_RESOLVES = 2;
-
-export interface Resolved {
-  readonly desired: Desired;
-  /** Secrets that no deploy has minted yet. While there are any, `desired` holds their references and there is no model. */
-  readonly unminted: readonly SecretRef[];
-  /** The digest of `desired` without the values that Windlass mints, so that minting does not make a plan stale. */
-  readonly planDigest: string;
-  readonly secrets: readonly SecretRef[];
-  /** The files outside git that the stack uses. */
-  readonly hostFiles: readonly HostFile[];
-  /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
-  readonly diagnostics: readonly Diagnostic[];
-  /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
-  model(signal?: AbortSignal): Promise<Model>;
-  /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
-  modelText(signal?: AbortSignal): Promise<string>;
-}
 
 export interface ResolveOptions {
   /** Creates missing secrets. Only for a confirmed deploy. */

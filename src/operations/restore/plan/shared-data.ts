@@ -4,7 +4,7 @@ import type { ContainerState } from '../../../core/state/observed.ts';
 import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
-import type { Resolved } from '../../resolve/resolver.ts';
+import type { Resolved } from '../../resolve/resolved.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 
 /** System paths that are often mounted without `:ro` but hold no service data. */

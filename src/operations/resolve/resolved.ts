@@ -1,0 +1,22 @@
+// The result of resolving a stack: its desired state, its secrets and its Compose model.
+import type { SecretRef } from '../../core/render/app/render-app.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import type { HostFile } from '../../state/records/resolve.ts';
+
+export interface Resolved {
+  readonly desired: Desired;
+  /** Secrets that no deploy has minted yet. While there are any, `desired` holds their references and there is no model. */
+  readonly unminted: readonly SecretRef[];
+  /** The digest of `desired` without the values that Windlass mints, so that minting does not make a plan stale. */
+  readonly planDigest: string;
+  readonly secrets: readonly SecretRef[];
+  /** The files outside git that the stack uses. */
+  readonly hostFiles: readonly HostFile[];
+  /** Warnings, and with `allowBlocked` also the errors that prevent a deploy. */
+  readonly diagnostics: readonly Diagnostic[];
+  /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
+  model(signal?: AbortSignal): Promise<Model>;
+  /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
+  modelText(signal?: AbortSignal): Promise<string>;
+}

@@ -1,0 +1,18 @@
+// The ports that act on one node: its engine, and the files and volumes that its containers mount.
+import type { ContainerEngine } from './container-engine.ts';
+import type { Files } from './files.ts';
+import type { HostFiles } from './host-files.ts';
+import type { JobRunner } from './job-runner.ts';
+import type { Payloads } from './payloads.ts';
+import type { PlaintextFiles } from './plaintext-files.ts';
+
+export interface NodePorts {
+  readonly engine: ContainerEngine;
+  readonly files: Files;
+  readonly plaintextFiles: PlaintextFiles;
+  readonly hostFiles: HostFiles;
+  /** Runs the job containers of hooks. */
+  readonly jobs: JobRunner;
+  /** Reads and writes volumes as streams. Null if volumes are not accessible. */
+  readonly payloads: Payloads | null;
+}
