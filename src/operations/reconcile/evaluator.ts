@@ -25,7 +25,7 @@ import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, withoutOmittedFiles } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { Resolver } from '../resolve/resolver.ts';
-import { findForbiddenChange } from '../runtime/converge.ts';
+import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';

@@ -7,7 +7,7 @@ import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { editedKey, reloadedKey } from '../../reconcile/evaluator.ts';
-import { converge as carryOut } from '../../runtime/converge.ts';
+import { converge as carryOut } from '../../runtime/compose/converge.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 /**

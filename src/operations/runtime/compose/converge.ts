@@ -1,27 +1,21 @@
 // Applies the changes of a diff to the engine, each with the smallest call that repairs it.
 // Obstacles are removed first, then Compose creates containers, and then stopped containers are started.
-import { CAUSES, type Cause, type Change } from '../../core/diff/change.ts';
+import { CAUSES, type Cause, type Change } from '../../../core/diff/change.ts';
 import {
   getContainerName,
   hasComposeHooks,
   listAnonymousMounts,
   listProjectContainers,
-} from '../../core/diff/containers.ts';
-import { Fault, type FaultCode } from '../../core/fault.ts';
-import type { DesiredService } from '../../core/state/desired.ts';
-import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+} from '../../../core/diff/containers.ts';
+import type { DesiredService } from '../../../core/state/desired.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { findForbiddenChange } from '../forbidden-changes.ts';
 
 export interface ConvergeContext {
   readonly signal: AbortSignal;
   note(line: string): void;
 }
-
-const REFUSALS: Partial<Record<Cause, FaultCode>> = {
-  'foreign-project': 'PROJECT_CONFLICT',
-  'volume-changed': 'VOLUME_CHANGED',
-  'network-unlabelled': 'NETWORK_CONFLICT',
-};
 
 /** The causes that Compose cannot detect, and that therefore need `--force-recreate`. */
 const FORCE_RECREATE_CAUSES = new Set<Cause>([
@@ -40,20 +34,6 @@ const FORCE_RECREATE_CAUSES = new Set<Cause>([
 const REMOVE_FIRST_CAUSES = new Set<Cause>(['network-duplicate', 'network-altered']);
 /** The causes that affect one container. In a service with several replicas, only that one is recreated. */
 const SINGLE_REPLICA_CAUSES = new Set<Cause>(['resources-changed', 'volume-missing']);
-
-/**
- * Returns the error for the first change that Windlass refuses to make. Callers check this before they change anything.
- */
-export function findForbiddenChange(evaluated: EvaluatedStack): Fault | null {
-  for (const change of evaluated.diff.changes) {
-    if (change.repair !== 'refuse') continue;
-    const detail = change.detail ? `: ${change.detail}` : '';
-    return new Fault(REFUSALS[change.cause] ?? 'ENGINE_REFUSED', `${change.name}: ${CAUSES[change.cause]}${detail}`, {
-      data: { stack: evaluated.name, name: change.name },
-    });
-  }
-  return null;
-}
 
 function assertChangesAllowed(evaluated: EvaluatedStack): void {
   const fault = findForbiddenChange(evaluated);

@@ -1,9 +1,9 @@
 // Repairs that involve several containers, on the simulator. They run in the right order, and one apply is enough.
 import { afterEach, describe, expect, it } from 'vitest';
-import { Controller } from '../../../src/controller/controller.ts';
-import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
-import { windlass } from '../../cli/fake-terminal.ts';
-import { SimEnvironment } from '../../sim/sim-environment.ts';
+import { Controller } from '../../../../src/controller/controller.ts';
+import { runLifecycleAction } from '../../../../src/operations/lifecycle/start-stop.ts';
+import { windlass } from '../../../cli/fake-terminal.ts';
+import { SimEnvironment } from '../../../sim/sim-environment.ts';
 
 const FILE = 'stacks/shop/compose.yaml';
 const image = 'image: windlass-test/busybox:1';
