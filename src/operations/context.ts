@@ -5,9 +5,11 @@ import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault } from '../core/fault.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../core/state/applied.ts';
+import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import type { RollbackRecord } from '../state/records/rollback.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
+import { fenceDependencies } from './fenced-ports.ts';
 import { computeHooksDigest } from './hooks/hooks-digest.ts';
 import { listActiveHolds, selectActiveHold } from './reconcile/active-holds.ts';
 import type { EvaluatedStack, StackEvaluation } from './reconcile/evaluated-stack.ts';
@@ -17,7 +19,9 @@ import { isMovedHold, isUnrestoredHold } from './reconcile/request-holds.ts';
 import { listRequestStacks } from './reconcile/request-stacks.ts';
 import { Resolver } from './resolve/resolver.ts';
 import { withSecretRedirects } from './restore/first-boot-secrets.ts';
-import { EngineObserver } from './runtime/engine-observer.ts';
+import type { EngineObserver } from './runtime/engine-observer.ts';
+import { createNode, createUnsupportedPlacementFault, type Node } from './runtime/node.ts';
+import type { StackRuntime } from './runtime/stack-runtime.ts';
 import { FleetReader, type FleetSnapshot } from './source/fleet-reader.ts';
 
 export const rollbackKey = (stack: string): string => `refused/${stack}`;
@@ -27,11 +31,14 @@ export class OperationContext {
   readonly reader: FleetReader;
   readonly resolver: Resolver;
   readonly evaluator: StackEvaluator;
+  /** The node that the ports in `deps`, the resolver and the evaluator act on. */
+  readonly node: Node;
   readonly observer: EngineObserver;
   /** Implements the hook action `backup`. The creator of the context sets it. */
   createArchive: ((stack: string, signal: AbortSignal) => Promise<void>) | null = null;
 
-  constructor(base: Dependencies) {
+  constructor(unfenced: Dependencies) {
+    const base = fenceDependencies(unfenced);
     // A restored stack runs a synthetic commit, which must be read from its archive.
     const { archives, source, store, vault } = base;
     const isWrapped = source instanceof ArchiveSource;
@@ -41,10 +48,32 @@ export class OperationContext {
     };
     const deps = archives && vault ? { ...restorable, vault: withSecretRedirects(vault, store) } : restorable;
     this.deps = deps;
+    this.node = createNode(LOCAL_NODE, deps);
     this.reader = new FleetReader(deps);
     this.resolver = new Resolver(deps);
-    this.evaluator = new StackEvaluator(deps, this.resolver);
-    this.observer = new EngineObserver(deps.engine);
+    this.evaluator = new StackEvaluator(deps, this.resolver, this.node);
+    this.observer = this.node.observer;
+  }
+
+  /**
+   * Returns the context of a stack's node and source. There is one of each, so a stack on any other node is refused:
+   * a project of the same name on this engine is not that stack.
+   */
+  forStack(stack: string | Placement): OperationContext {
+    const { node = LOCAL_NODE } = this.#locate(stack);
+    if (node !== this.node.name) throw createUnsupportedPlacementFault('node', node);
+    return this;
+  }
+
+  /** Returns the stack's runtime on the stack's node. */
+  runtimeFor(stack: string | Placement): StackRuntime {
+    const placement = this.#locate(stack);
+    return this.forStack(placement).node.runtime(placement.runtime);
+  }
+
+  /** A name stands for the stack where it is deployed, or on this node if it is not deployed. */
+  #locate(stack: string | Placement): Placement {
+    return typeof stack === 'string' ? (this.deps.store.applied(stack) ?? { node: this.node.name }) : stack;
   }
 
   readRollback(stack: string): RollbackRecord | null {

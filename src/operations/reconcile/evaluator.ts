@@ -1,8 +1,6 @@
 // Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
 
-import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { DiffInput, Reloaded } from '../../core/diff/context.ts';
-import { diffStack } from '../../core/diff/diff.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -14,7 +12,6 @@ import {
 } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
-import { assessHealth } from '../../core/status/health.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
@@ -26,6 +23,7 @@ import { getTreeDir, withoutOmittedFiles } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { Resolver } from '../resolve/resolver.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
+import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
@@ -38,12 +36,14 @@ export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
 export class StackEvaluator {
   readonly #deps: Dependencies;
   readonly #resolver: Resolver;
+  readonly #node: Node;
   /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
-  constructor(deps: Dependencies, resolver: Resolver) {
+  constructor(deps: Dependencies, resolver: Resolver, node: Node) {
     this.#deps = deps;
     this.#resolver = resolver;
+    this.#node = node;
   }
 
   /**
@@ -195,8 +195,7 @@ export class StackEvaluator {
       snapshot,
       resolved,
       index,
-      diff: diffStack(input),
-      health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
+      ...this.#node.runtime(stack.runtime).compare(input),
       applied,
       attempt,
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),

@@ -7,7 +7,6 @@ import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { editedKey, reloadedKey } from '../../reconcile/evaluator.ts';
-import { converge as carryOut } from '../../runtime/compose/converge.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 /**
@@ -90,7 +89,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             if (attempt) store.putAttempt({ ...attempt, touched: true });
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
-          await carryOut(run.deps, { ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
           store.deleteValue(editedKey(payload.stack));
           const reloaded = listReloadMounts(evaluated.resolved.desired);
           if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);

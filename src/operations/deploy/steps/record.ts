@@ -3,6 +3,7 @@
 
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import type { Applied } from '../../../core/state/applied.ts';
+import { toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { isRecorded } from '../../context.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
@@ -27,6 +28,7 @@ export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, ro
     roles,
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
+    ...toStoredPlacement(evaluated.stack),
   };
 }
 

@@ -1,5 +1,6 @@
 // Applies the changes of a diff to the engine, each with the smallest call that repairs it.
 // Obstacles are removed first, then Compose creates containers, and then stopped containers are started.
+
 import { CAUSES, type Cause, type Change } from '../../../core/diff/change.ts';
 import {
   getContainerName,
@@ -11,11 +12,7 @@ import type { DesiredService } from '../../../core/state/desired.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
-
-export interface ConvergeContext {
-  readonly signal: AbortSignal;
-  note(line: string): void;
-}
+import type { RunContext } from '../stack-runtime.ts';
 
 /** The causes that Compose cannot detect, and that therefore need `--force-recreate`. */
 const FORCE_RECREATE_CAUSES = new Set<Cause>([
@@ -40,7 +37,7 @@ function assertChangesAllowed(evaluated: EvaluatedStack): void {
   if (fault) throw fault;
 }
 
-export async function converge(deps: Dependencies, evaluated: EvaluatedStack, ctx: ConvergeContext): Promise<void> {
+export async function converge(deps: Dependencies, evaluated: EvaluatedStack, ctx: RunContext): Promise<void> {
   assertChangesAllowed(evaluated);
   const { engine } = deps;
   const { desired } = evaluated.resolved;
@@ -148,7 +145,7 @@ export async function converge(deps: Dependencies, evaluated: EvaluatedStack, ct
 
 async function prepareComposeUp(
   evaluated: EvaluatedStack,
-  ctx: ConvergeContext,
+  ctx: RunContext,
   remove: (id: string) => Promise<void>,
   logChange: (change: Change) => void,
 ): Promise<{ services: Set<string>; forced: Set<string>; first: readonly string[] }> {
@@ -239,7 +236,7 @@ function findRestartDependents(
 }
 
 /** Gives a container a temporary name when another container of the same stack needs its current one. */
-async function freeContainerNames(deps: Dependencies, evaluated: EvaluatedStack, ctx: ConvergeContext): Promise<void> {
+async function freeContainerNames(deps: Dependencies, evaluated: EvaluatedStack, ctx: RunContext): Promise<void> {
   const { desired } = evaluated.resolved;
   const { changes } = evaluated.diff;
   const removed = new Set(changes.filter((change) => change.repair === 'remove').map((change) => change.id));

@@ -1,0 +1,63 @@
+// Runs a stack as a Compose project on one engine.
+import { hasComposeHooks, listProjectContainers } from '../../../core/diff/containers.ts';
+import type { DiffInput } from '../../../core/diff/context.ts';
+import { diffStack } from '../../../core/diff/diff.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import { assessHealth } from '../../../core/status/health.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { withReplicaCounts } from '../../resolve/replica-counts.ts';
+import type { EngineObserver } from '../engine-observer.ts';
+import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
+import { converge } from './converge.ts';
+
+export class ComposeRuntime implements StackRuntime {
+  readonly #deps: Dependencies;
+  readonly #observer: EngineObserver;
+
+  constructor(deps: Dependencies, observer: EngineObserver) {
+    this.#deps = deps;
+    this.#observer = observer;
+  }
+
+  compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
+    const { desired, index, applied } = input;
+    return {
+      diff: diffStack(input),
+      health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
+    };
+  }
+
+  apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    return converge(this.#deps, stack, ctx);
+  }
+
+  async *scale(
+    stack: EvaluatedStack,
+    replicas: ReadonlyMap<string, number>,
+    signal: AbortSignal,
+  ): AsyncIterable<ScaledService> {
+    const { engine } = this.#deps;
+    const { project, projectDir, services } = stack.resolved.desired;
+    // Observe again, because a pre hook may have changed the replica count since the stack was evaluated.
+    const index = await this.#observer.observe([stack.name]);
+    for (const [service, after] of replicas) {
+      signal.throwIfAborted();
+      const containers = listProjectContainers(index, project)
+        .filter((container) => container.service === service && !container.oneOff)
+        .sort((a, b) => a.number - b.number);
+      // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
+      const needsCompose = services.some((spec) => spec.name === service && hasComposeHooks(spec));
+      if (!needsCompose) for (const extra of containers.slice(after)) await engine.remove(extra.id, signal);
+      if (containers.length < after || (needsCompose && containers.length > after)) {
+        const model = withReplicaCounts(await stack.resolved.model(signal), new Map([[service, after]]));
+        await engine.up({ project, projectDir, model, services: [service], forceRecreate: false, signal });
+      }
+      yield { service, before: containers.length, after };
+    }
+  }
+
+  remove({ project }: Pick<Applied, 'project'>, signal: AbortSignal): Promise<void> {
+    return this.#deps.engine.down(project, signal);
+  }
+}

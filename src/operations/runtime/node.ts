@@ -1,0 +1,35 @@
+// A node: one Docker engine with its ports, its shared observer and its runtimes.
+import { Fault } from '../../core/fault.ts';
+import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
+import type { NodePorts } from '../../ports/node.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { EngineObserver } from './engine-observer.ts';
+import { RUNTIMES } from './registry.ts';
+import type { StackRuntime } from './stack-runtime.ts';
+
+export interface Node extends NodePorts {
+  readonly name: string;
+  readonly observer: EngineObserver;
+  /** Defaults to Compose. Throws USAGE for a runtime that is not registered. */
+  runtime(kind?: RuntimeKind): StackRuntime;
+}
+
+export function createNode(name: string, deps: Dependencies): Node {
+  const { engine, files, plaintextFiles, hostFiles, jobs, payloads } = deps;
+  const observer = new EngineObserver(engine);
+  const runtimes = new Map([...RUNTIMES].map(([kind, Runtime]) => [kind, new Runtime(deps, observer)]));
+  function runtime(kind: RuntimeKind = DEFAULT_RUNTIME): StackRuntime {
+    const found = runtimes.get(kind);
+    if (!found) throw createUnsupportedPlacementFault('runtime', kind);
+    return found;
+  }
+  return { name, engine, files, plaintextFiles, hostFiles, jobs, payloads, observer, runtime };
+}
+
+/** Declarations are validated earlier, so only a record that another version stored can cause this error. */
+export const createUnsupportedPlacementFault = (field: 'node' | 'runtime', value: string): Fault =>
+  new Fault(
+    'USAGE',
+    `the stack was deployed with \`${field}: ${value}\`, which this version does not support: use the Windlass version that deployed it`,
+    { data: { [field]: value } },
+  );
