@@ -1,3 +1,4 @@
+// Writes the controller's log, its events and the status of its stacks.
 import { asFault } from '../core/fault.ts';
 import type { StackEvent } from '../core/status/event.ts';
 import type { Log, LogEntry } from '../core/status/log-entry.ts';

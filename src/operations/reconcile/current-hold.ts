@@ -99,12 +99,12 @@ export function findPendingRestoreHold(
   return { kind: 'held', reason, sinceMs: clock.nowMs(), untilMs: 0, service: '' };
 }
 
-/** Returns the hold that a reconcile must obey. A pending restore takes precedence, because its hold names the request. */
+/** Returns the hold that a reconcile must obey. The stack's own holds take precedence over a pending restore. */
 export function findDeployHold(
   deps: Dependencies,
   stack: LoadedStack,
   pending: PendingRestores,
   unfinished?: readonly RestoreRecord[],
 ): Hold | null {
-  return findPendingRestoreHold(deps, pending, stack.name) ?? findCurrentHold(deps, stack, unfinished);
+  return findCurrentHold(deps, stack, unfinished) ?? findPendingRestoreHold(deps, pending, stack.name);
 }

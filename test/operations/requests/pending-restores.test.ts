@@ -234,11 +234,11 @@ describe('a request that waits for free space', () => {
     const { world, house, ledger, tip } = await setUpEmptyHost();
     let free = 4;
     let code: Fault['code'] = 'PAYLOAD_NO_SPACE';
-    const diskOf = async (): Promise<never> => {
+    const findDisk = async (): Promise<never> => {
       free += 0.1;
       throw new Fault(code, `${free.toFixed(1)} GiB free`);
     };
-    const payloads = Object.assign(Object.create(house.payloads) as Payloads, { diskOf });
+    const payloads = Object.assign(Object.create(house.payloads) as Payloads, { findDisk });
     const ctx = new OperationContext({ ...house, payloads });
     for (let polls = 0; polls < 3; polls++) await world.sim.run(runRequests(ctx, tip, never));
     expect(ledger.snapshot('back')).toMatchObject({ reason: 'waits', detail: '4.3 GiB free' });
