@@ -55,7 +55,7 @@ volumes: { data: {} }
     const ctx = new OperationContext(deps);
     await deps.source.fetch();
     const snapshot = await ctx.reader.read(commit);
-    const stacks = (await ctx.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
+    const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
       (stack): stack is EvaluatedStack => stack.kind === 'judged',
     );
     const { failures } = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });

@@ -29,7 +29,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
       const startedAt = performance.now();
       await deps.source.fetch();
       const snapshot = await ctx.reader.read(commit);
-      const stacks = (await ctx.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
+      const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
         (stack): stack is EvaluatedStack => stack.kind === 'judged',
       );
       const outcome = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });

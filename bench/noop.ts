@@ -1,9 +1,10 @@
 // Measures a no-op reconcile, which evaluates all stacks from one observation. The peer is `docker compose up -d` per
 // stack.
 import { execFileSync } from 'node:child_process';
-import { needsWork, OperationContext } from '../src/operations/context.ts';
+import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
+import { needsWork } from '../src/operations/reconcile/needs-work.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import { SimWorld } from '../test/sim/docker/world.ts';
 import { BenchFleet } from './fleet.ts';
@@ -22,7 +23,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
     const ctx = new OperationContext(deps);
     const snapshot = await ctx.reader.read(await deps.source.fetch());
     const names = [...snapshot.fleet.stacks.keys()];
-    const first = await ctx.evaluate(names, snapshot, await ctx.observer.observe('all'));
+    const first = await ctx.revisions.evaluate(names, snapshot, await ctx.observer.observe('all'));
     const stacks = first.filter((stack): stack is EvaluatedStack => stack.kind === 'judged');
     if (stacks.length !== size) throw new Error(`only ${stacks.length} of ${size} stacks could be evaluated`);
     const outcome = await deploy({ ctx, stacks, layers: [names], trigger: 'bench' });
@@ -31,7 +32,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
     const timeResync = async (context: OperationContext): Promise<number> => {
       const startedAt = performance.now();
       const index = await context.observer.observe('known');
-      const evaluations = await context.evaluate(names, snapshot, index);
+      const evaluations = await context.revisions.evaluate(names, snapshot, index);
       const ms = performance.now() - startedAt;
       const outOfSync = evaluations.filter((stack) => stack.kind !== 'judged' || needsWork(stack));
       if (outOfSync.length > 0) throw new Error(`not a no-op: ${outOfSync[0]?.name}`);
@@ -50,7 +51,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
     const startedAt = performance.now();
     const cold = new OperationContext(deps);
     const coldSnapshot = await cold.reader.read(await deps.source.fetch());
-    await cold.evaluate(names, coldSnapshot, await cold.observer.observe('all'));
+    await cold.revisions.evaluate(names, coldSnapshot, await cold.observer.observe('all'));
     const coldMs = performance.now() - startedAt;
 
     const peerMs = isRealEngine ? await timeComposeLoop(fleet) : null;

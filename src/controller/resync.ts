@@ -89,7 +89,7 @@ export class Resync {
       monitor.reportReachable();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
       const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
-      evaluations = await ctx.evaluate(names, snapshot, index, outgoing);
+      evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
       handovers = findHandovers(listChangedStacks(evaluations), index, outgoing.pruned);
     } catch (error) {
       monitor.reportError(error);

@@ -80,7 +80,7 @@ export class StackReconciler {
     const wasLocked = isLockedExclusively(deps, name);
     try {
       index = await ctx.observer.observe([name]);
-      [evaluation] = await ctx.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
+      [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
       monitor.reportError(error);
       return DONE;
@@ -112,7 +112,9 @@ export class StackReconciler {
     outcome: Outcome,
   ): Promise<ReconcileResult> {
     const { ctx, revision, reporter } = this.#scope;
-    const drifted = CONTROLLER_POLICY.healsWhileBlocked ? await ctx.evaluateAppliedDrift(run.name, index) : null;
+    const drifted = CONTROLLER_POLICY.healsWhileBlocked
+      ? await ctx.revisions.evaluateAppliedDrift(run.name, index)
+      : null;
     const healed =
       drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
     const result = reporter.updateStatus(run.name, evaluated, outcome);

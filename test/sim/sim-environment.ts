@@ -8,10 +8,11 @@ import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { needsWork, OperationContext } from '../../src/operations/context.ts';
+import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
+import { needsWork } from '../../src/operations/reconcile/needs-work.ts';
 import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
 import { openSimJobRunner } from './docker/job-runner.ts';
@@ -87,7 +88,7 @@ export class SimEnvironment {
 
   async evaluate(): Promise<readonly StackEvaluation[]> {
     const snapshot = await this.ctx.reader.read(await this.source.fetch());
-    return this.ctx.evaluate(
+    return this.ctx.revisions.evaluate(
       [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()],
       snapshot,
       await this.ctx.observer.observe('all'),

@@ -114,7 +114,7 @@ async function rollBack(
 ): Promise<void> {
   const index = await ctx.observer.observe([planned.name]);
   if (!(await recordAutomaticRollback(ctx, await ctx.evaluator.reevaluate(planned, index), fault))) return;
-  const [rolledBack] = await ctx.evaluate([planned.name], view.snapshot, index);
+  const [rolledBack] = await ctx.revisions.evaluate([planned.name], view.snapshot, index);
   if (rolledBack?.kind !== 'judged')
     return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
   const { failures } = await deploy({

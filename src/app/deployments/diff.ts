@@ -12,7 +12,7 @@ export async function diffStack(ctx: OperationContext, name: string): Promise<St
   const snapshot = await fetchFleet(ctx);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
   if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
-    return requireEvaluation(name, await ctx.evaluate([name], snapshot, await ctx.observer.observe([name])));
+    return requireEvaluation(name, await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name])));
   const { evaluations, rejection } = await createPlan(ctx, [name]);
   if (rejection) throw rejection;
   return requireEvaluation(name, evaluations);

@@ -68,7 +68,7 @@ export async function createPlan(
   const inventory = listInventory(ctx.deps.store);
   const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const outgoing = prune ? listUnguarded(prunePlan) : [];
-  const evaluations = await ctx.evaluate(names, snapshot, index, {
+  const evaluations = await ctx.revisions.evaluate(names, snapshot, index, {
     pruned: outgoing,
     undeclared: listUndeclared(snapshot.fleet, inventory),
   });

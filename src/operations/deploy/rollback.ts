@@ -3,13 +3,14 @@
 import { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
-import { type OperationContext, rollbackKey } from '../context.ts';
+import type { OperationContext } from '../context.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
+import { rollbackKey } from '../reconcile/effective-revision.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 /** Returns false if there is no revision to roll back to, or if an outage and not the revision caused the failure. */
 export async function recordAutomaticRollback(
@@ -61,7 +62,7 @@ async function hasUndeployedChange(
   applied: Applied,
 ): Promise<boolean> {
   // After an earlier rollback, the effective revision is that rollback's target.
-  const effective = await ctx.findEffectiveSnapshot(stack, snapshot);
+  const effective = await ctx.revisions.findEffectiveSnapshot(stack, snapshot);
   const wanted = effective.fleet.stacks.get(stack);
   if (!wanted || effective.revision.commit === applied.revision) return false;
   try {

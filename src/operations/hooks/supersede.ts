@@ -28,6 +28,6 @@ export async function isSuperseded(
 ): Promise<boolean> {
   if (!newest || newest.fleet.broken.has(stack.name)) return false;
   // If the revisions of a rollback cannot be read, compare with the newest declaration.
-  const snapshot = await ctx.findEffectiveSnapshot(stack.name, newest).catch(() => newest);
+  const snapshot = await ctx.revisions.findEffectiveSnapshot(stack.name, newest).catch(() => newest);
   return snapshot.fleet.stacks.get(stack.name)?.sourceDigest !== stack.sourceDigest;
 }

@@ -2,9 +2,9 @@
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
-import { needsWork } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
+import { needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';
 
 export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure'> {

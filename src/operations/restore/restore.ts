@@ -17,11 +17,12 @@ import {
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
-import { needsWork, type OperationContext } from '../context.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { clearInstalling } from '../lifecycle/inventory.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { needsWork } from '../reconcile/needs-work.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
 import { getTreeDir } from '../resolve/paths.ts';

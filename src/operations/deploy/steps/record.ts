@@ -5,11 +5,11 @@ import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
-import { isRecorded } from '../../context.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { clearInstalling } from '../../lifecycle/inventory.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { isRecorded } from '../../reconcile/needs-work.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { settledKey } from './settle.ts';
 

@@ -1,0 +1,146 @@
+// Evaluates stacks at their effective revision, which is the fleet's unless a rollback or a request replaced it.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { asFault } from '../../core/fault.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Attempt } from '../../core/state/applied.ts';
+import type { RollbackRecord } from '../../state/records/rollback.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { listActiveHolds, selectActiveHold } from './active-holds.ts';
+import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import type { StackEvaluator } from './evaluator.ts';
+import type { OutgoingStacks } from './port-and-name-conflicts.ts';
+import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
+import { listRequestStacks } from './request-stacks.ts';
+
+export const rollbackKey = (stack: string): string => `refused/${stack}`;
+
+export class EffectiveRevisions {
+  readonly #deps: Dependencies;
+  readonly #reader: FleetReader;
+  readonly #evaluator: StackEvaluator;
+
+  constructor(deps: Dependencies, reader: FleetReader, evaluator: StackEvaluator) {
+    this.#deps = deps;
+    this.#reader = reader;
+    this.#evaluator = evaluator;
+  }
+
+  readRollback(stack: string): RollbackRecord | null {
+    return (this.#deps.store.value(rollbackKey(stack)) as RollbackRecord | null) ?? null;
+  }
+
+  /**
+   * Whether the stack will not run and so claims no ports: it is the old name of a move, or it is held and was never
+   * deployed. A stack that still needs its restore keeps its claim.
+   */
+  #isAbsent(stack: LoadedStack): boolean {
+    const { store, clock } = this.#deps;
+    const holds = store.holds(stack.name);
+    // Check all holds, because a manual hold takes precedence and would hide the others.
+    const activeHolds = listActiveHolds(stack, holds, clock.nowMs());
+    if (activeHolds.some(isMovedHold)) return true;
+    if (selectActiveHold(stack, holds, clock.nowMs()) === null || activeHolds.some(isUnrestoredHold)) return false;
+    return store.applied(stack.name) === null && store.attempt(stack.name) === null;
+  }
+
+  /**
+   * Evaluates stacks at their effective revision: the rollback target for a rolled back stack, the synthetic commit for
+   * a stack created by a request, and otherwise `snapshot`.
+   */
+  async evaluate(
+    names: readonly string[],
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    outgoing?: OutgoingStacks,
+  ): Promise<readonly StackEvaluation[]> {
+    const syntheticCommits = new Map(
+      listRequestStacks(this.#deps.store, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
+    );
+    const evaluations = await this.#evaluator.evaluate(
+      names.filter((name) => !syntheticCommits.has(name)),
+      snapshot,
+      index,
+      outgoing,
+      (stack) => this.#isAbsent(stack),
+    );
+    const requestStacks = names.flatMap((name) => {
+      const commit = syntheticCommits.get(name);
+      return commit === undefined ? [] : [this.#evaluateSyntheticCommit(name, commit, index)];
+    });
+    return Promise.all([
+      ...requestStacks,
+      ...evaluations.map(async (result) => {
+        // A file conflict with a revision that was rolled back does not concern the one that runs instead.
+        const evaluation =
+          result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.evaluated ?? result) : result;
+        const rollback = evaluation.kind === 'judged' ? this.readRollback(evaluation.name) : null;
+        if (evaluation.kind !== 'judged' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
+          return result;
+        const target = await this.#reader.read(rollback.instead);
+        const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index);
+        if (rolledBack?.kind !== 'judged') return rolledBack ?? evaluation;
+        const { sourceDigest } = evaluation.stack;
+        return {
+          ...rolledBack,
+          rolledBackFrom: { revision: snapshot.revision.commit, sourceDigest, reason: rollback.reason },
+        };
+      }),
+    ]);
+  }
+
+  async #evaluateSyntheticCommit(name: string, commit: string, index: ObservedIndex): Promise<StackEvaluation> {
+    try {
+      const [evaluation] = await this.#evaluator.evaluate([name], await this.#reader.read(commit), index);
+      if (evaluation) return evaluation;
+      throw new Error(`stack ${name} was not evaluated`);
+    } catch (error) {
+      // An unreadable archive must not block the other stacks.
+      return { kind: 'refused', name, stack: null, fault: asFault(error, 'ARCHIVE_FAILED'), evaluated: null };
+    }
+  }
+
+  /**
+   * Returns the rollback target while the rejected declaration is unchanged, and otherwise `snapshot`. It does not run
+   * Compose.
+   */
+  async findEffectiveSnapshot(name: string, snapshot: FleetSnapshot): Promise<FleetSnapshot> {
+    const rollback = this.readRollback(name);
+    const wanted = snapshot.fleet.stacks.get(name);
+    if (!rollback || !wanted) return snapshot;
+    const before = (await this.#reader.read(rollback.revision)).fleet.stacks.get(name);
+    return before?.sourceDigest === wanted.sourceDigest ? this.#reader.read(rollback.instead) : snapshot;
+  }
+
+  /**
+   * Evaluates the applied revision, so that drift can be healed while a newer revision is blocked. Returns null if
+   * there is no drift, if an attempt is running or has changed something, or if the applied revision is missing or
+   * cannot be evaluated.
+   */
+  async evaluateAppliedDrift(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
+    const applied = this.#deps.store.applied(name);
+    const attempt = this.#deps.store.attempt(name);
+    if (!applied || (attempt && !failedBeforeHooks(attempt))) return null;
+    const snapshot = await this.#reader.read(applied.revision).catch(() => null);
+    if (!snapshot) return null;
+    const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
+    if (evaluation?.kind !== 'judged' || evaluation.diff.situation !== 'drift') return null;
+    // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
+    if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
+    return { ...evaluation, attempt: null };
+  }
+}
+
+/**
+ * An attempt that failed before its first hook can be ignored. Partly completed pre hooks may have migrated data that
+ * the old version must not see.
+ */
+const failedBeforeHooks = ({ lastFault, touched, completedPhases }: Attempt): boolean =>
+  !touched && completedPhases.length === 0 && PRE_HOOK_ERROR_CODES.has(lastFault?.code ?? '');
+
+const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
+  'IMAGE_MISSING',
+  'IMAGE_PULL_FAILED',
+  'BUILD_FAILED',
+  'FILE_IN_THE_WAY',
+]);

@@ -1,0 +1,15 @@
+// Decides whether an evaluated stack needs a deploy.
+import type { Applied } from '../../core/state/applied.ts';
+import { computeHooksDigest } from '../hooks/hooks-digest.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+
+/** Whether the stack needs a deploy, even if only to update its applied record. */
+export function needsWork(evaluated: EvaluatedStack): boolean {
+  return evaluated.diff.changes.length > 0 || evaluated.attempt !== null || !isRecorded(evaluated, evaluated.applied);
+}
+
+/** Whether the applied record matches the desired state and the declared hooks. */
+export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): boolean {
+  if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
+  return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);
+}
