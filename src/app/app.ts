@@ -42,7 +42,7 @@ import { unlockStack } from './system/locks.ts';
 import { createController } from './system/run-controller.ts';
 import { acceptTip } from './trust/accept.ts';
 import { loadTrust } from './trust/status.ts';
-import { type SecretName, VaultService } from './vault/vault-service.ts';
+import { type SecretName, VaultService } from './vault/secrets.ts';
 
 export class App {
   readonly deps: Dependencies;

@@ -1,6 +1,7 @@
 // Formats diagnostics like compiler errors. They quote untrusted text, so invisible characters are escaped.
 
 import { escapeInvisible } from '../../core/escape-text.ts';
+import { plural } from '../../core/plural.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { Painter } from '../io.ts';
 import { LABEL_WIDTH } from './fault.ts';
@@ -26,22 +27,8 @@ export function formatDiagnostic(io: Painter, diagnostic: Diagnostic): string {
   ].join('\n');
 }
 
-/** Sorts by file, line and column. Diagnostics without a position come first. */
-export function sortDiagnosticsByPosition(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
-  return [...diagnostics].sort(
-    (a, b) =>
-      compare(a.place?.file ?? '', b.place?.file ?? '') ||
-      (a.place?.line ?? 0) - (b.place?.line ?? 0) ||
-      (a.place?.column ?? 0) - (b.place?.column ?? 0),
-  );
-}
-
-const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
-
 /** Returns a summary such as `2 errors, 1 warning`. */
 export function formatDiagnosticCounts(diagnostics: readonly Diagnostic[]): string {
   const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error').length;
   return `${plural(errors, 'error')}, ${plural(diagnostics.length - errors, 'warning')}`;
 }
-
-export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -1,24 +1,11 @@
 // Formats hook sequences and the results of hook runs. Secrets appear as their references.
+
+import { type PhaseActions, showSecretRefs } from '../../app/hooks/sequences.ts';
 import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
-import type { HookPhase } from '../../core/hook/phase.ts';
-import { replaceTokens } from '../../core/render/secrets/token.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
 import { formatTable, oneLine } from './table.ts';
-
-export interface PhaseActions {
-  readonly phase: HookPhase;
-  readonly actions: readonly HookAction[];
-}
-
-/** Returns a deep copy in which every secret placeholder is replaced by its reference. */
-export function showSecretRefs<T>(value: T): T {
-  if (typeof value === 'string') return replaceTokens(value, (ref) => ref) as T;
-  if (Array.isArray(value)) return value.map(showSecretRefs) as T;
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, showSecretRefs(item)])) as T;
-}
 
 export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly PhaseActions[]): string {
   return sequences

@@ -3,7 +3,8 @@
 import { escapeInvisible } from '../../core/escape-text.ts';
 import type { InitReport } from '../../core/init/plan-init.ts';
 import type { SkippedFile } from '../../core/init/project.ts';
-import { formatPlace, plural } from './diagnostic.ts';
+import { plural } from '../../core/plural.ts';
+import { formatPlace } from './diagnostic.ts';
 
 function explainSkip({ reason, related }: SkippedFile): string {
   const explanations: Record<SkippedFile['reason'], string> = {

@@ -1,11 +1,11 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
 import type { ListedArchive } from '../../../app/app.ts';
+import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, type Flag, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { plural } from '../../views/diagnostic.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable, oneLine } from '../../views/table.ts';
 

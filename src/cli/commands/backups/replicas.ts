@@ -1,9 +1,9 @@
 // `windlass backups replicate|fetch`: copy archives to and from the replica stores in windlass.yaml.
 
+import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { plural } from '../../views/diagnostic.ts';
 import { oneLine } from '../../views/table.ts';
 
 export const replicate: Command = {

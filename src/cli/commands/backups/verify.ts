@@ -1,11 +1,11 @@
 // `windlass backups verify`: checks the signatures and digests of archives.
 
 import type { App } from '../../../app/app.ts';
-import { asFault, type Fault } from '../../../core/fault.ts';
+import { toUnreadableArchive, type UnreadableArchive } from '../../../app/backups/verify.ts';
+import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { plural } from '../../views/diagnostic.ts';
 import { oneLine } from '../../views/table.ts';
 import { STORE_FLAG } from './backups.ts';
 
@@ -52,19 +52,6 @@ export const verify: Command = {
 };
 
 type Verification = Awaited<ReturnType<App['archives']['verify']>>;
-
-/** An archive that could not be read. Its integrity is unknown, and the remaining archives are still verified. */
-interface UnreadableArchive {
-  readonly id: string;
-  readonly fault: { readonly code: Fault['code']; readonly message: string; readonly help: string };
-}
-
-/** Rethrows the error after a cancellation, so that the remaining archives are skipped. */
-function toUnreadableArchive(error: unknown, id: string, signal: AbortSignal): UnreadableArchive {
-  if (signal.aborted) throw error;
-  const { code, message, help } = asFault(error, 'ARCHIVE_FAILED');
-  return { id, fault: { code, message, help } };
-}
 
 function formatVerification(result: Verification | UnreadableArchive): readonly string[] {
   const name = result.id.slice(0, 12);

@@ -1,14 +1,15 @@
 // `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
 import { readFile, stat } from 'node:fs/promises';
+import { hasChanges } from '../../../app/deployments/plan-changes.ts';
+import { skippedStacksToJson } from '../../../app/deployments/plan-result.ts';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import type { Fault } from '../../../core/fault.ts';
+import { plural } from '../../../core/plural.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
-import { plural } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
-import { formatPlan, formatPostponedHandover, formatRemoved, hasChanges } from '../../views/plan.ts';
-import { skippedStacksToJson } from '../../views/plan-json.ts';
+import { formatPlan, formatPostponedHandover, formatRemoved } from '../../views/plan.ts';
 import { oneLine } from '../../views/table.ts';
 
 const MAX_PLAN_BYTES = 1024 * 1024;

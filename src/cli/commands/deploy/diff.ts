@@ -1,8 +1,9 @@
 // `windlass diff`: compares the desired and observed state of one stack, field by field.
 import { formatStackDiff } from '../../../core/plan/format.ts';
+import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import type { Command } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
-import { formatDiagnostic, sortDiagnosticsByPosition } from '../../views/diagnostic.ts';
+import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatMountedFiles } from '../../views/file-diff.ts';
 import { paintDiff } from '../../views/plan.ts';

@@ -1,9 +1,10 @@
 // `windlass plan`: shows what `apply` would change, without changing anything.
 import { writeFile } from 'node:fs/promises';
+import { hasChanges } from '../../../app/deployments/plan-changes.ts';
+import { planToJson } from '../../../app/deployments/plan-result.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT, getPlanExitCode } from '../../exit-codes.ts';
-import { formatPlan, hasChanges } from '../../views/plan.ts';
-import { planToJson } from '../../views/plan-json.ts';
+import { formatPlan } from '../../views/plan.ts';
 
 export const command: Command = {
   path: ['plan'],

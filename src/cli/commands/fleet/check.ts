@@ -1,47 +1,22 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
 
-import type { CloneRequestEvaluation, CloneService } from '../../../app/clone/clone-service.ts';
-import type { TrustChanges } from '../../../app/clone/trust-changes.ts';
+import {
+  findBaseWithRequest,
+  PASSING_STATES,
+  type RequestRow,
+  toRequestRow,
+} from '../../../app/clone/check-pull-request.ts';
+import { planToJson } from '../../../app/deployments/plan-result.ts';
+import { plural } from '../../../core/plural.ts';
+import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
-import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
+import { parseRequestPath } from '../../../core/trust/request/request-file.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
-import { formatDiagnostic, plural, sortDiagnosticsByPosition } from '../../views/diagnostic.ts';
+import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatPlan } from '../../views/plan.ts';
-import { planToJson } from '../../views/plan-json.ts';
 import { oneLine } from '../../views/table.ts';
-
-interface RequestRow {
-  readonly id: string;
-  readonly state: string;
-  readonly reason: string;
-  readonly detail: string;
-  readonly missing: number;
-  readonly mayStillSign: readonly string[];
-  readonly asked: string | null;
-  readonly approved: readonly string[];
-  /** Reasons why the controller might refuse the request, which a clone cannot confirm. */
-  readonly doubts: readonly string[];
-  /** The base branch that already has the identical file. Such a request does not fail this pull request. */
-  readonly on: string | null;
-}
-
-const toRequestRow = (id: string, request: CloneRequestEvaluation, baseBranch: string | null): RequestRow => ({
-  id,
-  on: baseBranch,
-  state: request.state,
-  reason: request.reason,
-  detail: request.detail,
-  missing: request.missing,
-  mayStillSign: request.mayStillSign,
-  asked: request.requester?.principal ?? null,
-  approved: request.approvals.map((approval) => approval.principal),
-  doubts: request.isFinal ? [] : request.doubts,
-});
-
-/** States in which a request needs no more signatures. */
-const PASSING_STATES = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
 
 export const command: Command = {
   path: ['check'],
@@ -123,17 +98,3 @@ export const command: Command = {
     return rows.every((row) => row.on !== null || PASSING_STATES.has(row.state)) ? EXIT.done : EXIT.refused;
   },
 };
-
-async function findBaseWithRequest(
-  { clone }: CloneService,
-  bases: readonly TrustChanges[],
-  id: string,
-  bytes: Uint8Array,
-): Promise<string | null> {
-  for (const { name, branch, commit } of bases) {
-    if (branch === null) continue;
-    const baseFile = await clone.file(commit, requestPath(id));
-    if (baseFile !== null && Buffer.compare(baseFile.bytes, bytes) === 0) return name;
-  }
-  return null;
-}

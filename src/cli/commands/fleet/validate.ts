@@ -2,10 +2,12 @@
 
 import type { App } from '../../../app/app.ts';
 import { Fault } from '../../../core/fault.ts';
+import { plural } from '../../../core/plural.ts';
+import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';
-import { formatDiagnostic, formatDiagnosticCounts, plural, sortDiagnosticsByPosition } from '../../views/diagnostic.ts';
+import { formatDiagnostic, formatDiagnosticCounts } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';
 import { oneLine } from '../../views/table.ts';
 

@@ -1,4 +1,6 @@
 // `windlass hooks show|graph`: show a stack's hooks at the latest commit, without using the engine or the vault.
+
+import { type PhaseActions, showSecretRefs } from '../../../app/hooks/sequences.ts';
 import { ACTION_KINDS } from '../../../core/hook/action.ts';
 import { compileHookChart } from '../../../core/hook/compile.ts';
 import { renderMermaid } from '../../../core/hook/mermaid.ts';
@@ -9,7 +11,7 @@ import { unknownStackFault } from '../../../core/spec/unknown-stack.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
-import { formatSequences, type PhaseActions, showSecretRefs } from '../../views/hooks.ts';
+import { formatSequences } from '../../views/hooks.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
 export const show: Command = {

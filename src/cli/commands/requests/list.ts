@@ -1,7 +1,8 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
+
+import { describeDeniedTip } from '../../../app/trust/denied-tip.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { describeDeniedTip } from '../../views/denied-tip.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
 
 export const command: Command = {

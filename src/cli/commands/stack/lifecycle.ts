@@ -1,6 +1,7 @@
 // `windlass stack start|stop|restart|scale`: manual operations that the controller does not treat as drift.
+
+import { plural } from '../../../core/plural.ts';
 import { type Command, UsageError } from '../../command.ts';
-import { plural } from '../../views/diagnostic.ts';
 
 const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
   path: ['stack', action],

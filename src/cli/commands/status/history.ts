@@ -1,8 +1,9 @@
 // `windlass history`: lists the runs of one or all stacks, newest first.
+
+import { plural } from '../../../core/plural.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, countFlag } from '../../command.ts';
-import { plural } from '../../views/diagnostic.ts';
 import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
 import { formatTable, oneLine } from '../../views/table.ts';
 

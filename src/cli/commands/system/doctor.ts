@@ -1,17 +1,11 @@
 // `windlass doctor`: checks the installation and prints one line per check, with help for each failure.
 
 import type { App } from '../../../app/app.ts';
+import { CheckFailure, type CheckResult, HELP_OVERRIDES } from '../../../app/system/doctor/check-result.ts';
+import { doctorChecks, listStores } from '../../../app/system/doctor/checks.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { CheckFailure, doctorChecks, listStores } from './doctor-checks.ts';
-
-interface CheckResult {
-  readonly check: string;
-  readonly ok: boolean;
-  readonly says: string;
-  readonly help: string;
-}
 
 export const command: Command = {
   path: ['doctor'],
@@ -73,9 +67,4 @@ export const command: Command = {
       }
     return checks.every((result) => result.ok) ? EXIT.done : EXIT.failed;
   },
-};
-
-/** Replaces the help of faults whose usual advice is to run `windlass doctor`. */
-const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
-  ENGINE_UNREACHABLE: 'check that the Docker engine is running and that you may open its socket',
 };

@@ -1,9 +1,9 @@
 // `windlass vault export|import`: transfer all secrets between vaults in an age-encrypted file.
 import { writeFile } from 'node:fs/promises';
+import { plural } from '../../../core/plural.ts';
 import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { readBounded } from '../../read-bounded.ts';
-import { plural } from '../../views/diagnostic.ts';
 
 const MAX_EXPORT_BYTES = 64 * 1024 * 1024;
 const MAX_IDENTITY_BYTES = 64 * 1024;

@@ -1,6 +1,6 @@
 // Converts a plan to the JSON that `plan`, `apply` and `check` print.
-import type { PlanView } from '../../app/deployments/plan.ts';
-import { countChanges } from './plan.ts';
+import type { PlanView } from './plan.ts';
+import { countChanges } from './plan-changes.ts';
 
 /** Maps each stack that an apply skipped to the error that caused it. */
 export function skippedStacksToJson(view: PlanView): Record<string, unknown> {

@@ -1,12 +1,13 @@
 // The individual checks of `windlass doctor`.
 import { access, constants, statfs } from 'node:fs/promises';
-import type { App, ListedArchive } from '../../../app/app.ts';
 import { toSafeLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
+import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
-import { describeDeniedTip } from '../../views/denied-tip.ts';
-import { plural } from '../../views/diagnostic.ts';
+import type { App, ListedArchive } from '../../app.ts';
+import { describeDeniedTip } from '../../trust/denied-tip.ts';
+import { CheckFailure } from './check-result.ts';
 
 const MIN_FREE_BYTES = 1024 ** 3;
 const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
@@ -14,16 +15,6 @@ const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
 const MAX_CLOCK_SKEW_MS = 5 * 60_000;
 /** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
 const EARLIEST_VALID_TIME_MS = Date.UTC(2025, 0, 1);
-
-/** A component is reachable, but fails its check. */
-export class CheckFailure extends Error {
-  /** Replaces the check's default help, unless null. */
-  readonly help: string | null;
-  constructor(message: string, help: string | null = null) {
-    super(message);
-    this.help = help;
-  }
-}
 
 type ArchiveDeps = NonNullable<App['deps']['archives']>;
 type ArchiveStore = ArchiveDeps['store'];

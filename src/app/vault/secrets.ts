@@ -4,6 +4,7 @@ import type { EventReason } from '../../core/status/event.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import type { Envelope, Scope, Vault } from '../../ports/vault.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { parseExport, type VaultExport } from './export-format.ts';
 
 export interface SecretName {
   readonly key: string;
@@ -22,14 +23,6 @@ export interface VaultImportResult {
   readonly changed: readonly SecretName[];
   /** The secrets that already had a different value and were not overwritten. */
   readonly kept: readonly SecretName[];
-}
-
-/** The plaintext of an export, before it is encrypted with age. */
-interface VaultExport {
-  readonly windlass: 'vault';
-  readonly version: 1;
-  readonly exportedAtMs: number;
-  readonly secrets: readonly (SecretName & { readonly value: string })[];
 }
 
 /** The pseudo stack for events that concern the whole fleet. */
@@ -159,23 +152,4 @@ function describeLength(value: string): string {
   const from = [64, 32, 16, 8].find((minimum) => value.length >= minimum);
   if (from === undefined) return 'under 8 characters';
   return from === 64 ? '64 characters or more' : `${from} to ${from * 2 - 1} characters`;
-}
-
-/** Throws SECRET_REFUSED for anything but a valid export. The error never quotes the input. */
-function parseExport(text: string): VaultExport['secrets'] {
-  let parsed: Partial<VaultExport> | null = null;
-  try {
-    parsed = JSON.parse(text) as Partial<VaultExport> | null;
-  } catch {
-    // The check below rejects invalid JSON, without the parser's message, which could quote a secret.
-  }
-  const { secrets } = parsed ?? {};
-  const isValidSecret = (secret: Partial<VaultExport['secrets'][number]> | null): boolean =>
-    typeof secret?.key === 'string' &&
-    typeof secret.scope === 'string' &&
-    typeof secret.value === 'string' &&
-    secret.value !== '';
-  if (parsed?.windlass !== 'vault' || parsed.version !== 1 || !Array.isArray(secrets) || !secrets.every(isValidSecret))
-    throw new Fault('SECRET_REFUSED', 'the file was not created by `windlass vault export`');
-  return secrets;
 }

@@ -1,0 +1,3 @@
+// Formats a count with its noun.
+
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
