@@ -1,123 +1,141 @@
-// The application's use cases. They take plain input and return plain data, and never print or prompt.
+// The application's services, which the CLI calls. They never print or prompt.
 
-import { FLEET } from '../controller/fleet-status.ts';
-import type { StackDiff } from '../core/diff/change.ts';
-import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
-import type { Handover } from '../operations/reconcile/handover.ts';
-import { formatDiscard, formatDiscarded } from '../operations/restore/plan/discards.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
-import { openArchives } from './backups/list.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
-import { acceptWithoutDeploy, applyPlan } from './deployments/apply-plan.ts';
 import { diffFiles, diffStack } from './deployments/diff.ts';
-import { createPlan, previewSteps } from './deployments/plan.ts';
-import { previewPrune, pruneStacks } from './deployments/prune.ts';
-import { updateBlockedStatuses } from './deployments/record-status.ts';
 import { resolveFiles } from './deployments/resolve-files.ts';
-import { planRollback, recordRollback } from './deployments/rollback.ts';
-import { revalidatePlan, savePlan } from './deployments/saved-plan.ts';
 import { getHookLogs } from './hooks/logs.ts';
 import { runHooks } from './hooks/run.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
-import { checkTip, fetchFleet } from './source.ts';
-import { getStackStatus } from './stacks/details.ts';
-import { listEvents } from './stacks/events.ts';
+import { listEvents, followEvents } from './stacks/events.ts';
 import { listRuns } from './stacks/history.ts';
-import { findActiveRun, holdStack, liftHolds } from './stacks/holds.ts';
 import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
 import { resolveRootAlias } from './stacks/lookup.ts';
 import { renderStack } from './stacks/render.ts';
-import { listStatuses } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
-import { validateDeclarations, validateFleet } from './stacks/validate.ts';
-import { waitForCondition } from './stacks/wait.ts';
-import { findController, notifyController, triggerReconcile } from './system/controller-link.ts';
-import { unlockStack } from './system/locks.ts';
-import { createController } from './system/run-controller.ts';
+import { validateFleet } from './stacks/validate.ts';
+import { findController } from './system/controller-link.ts';
+import { unlockStack, listLocks } from './system/locks.ts';
 import { acceptTip } from './trust/accept.ts';
-import { loadTrust } from './trust/status.ts';
-import { type SecretName, VaultService } from './vault/secrets.ts';
+import { listArchives, showArchive } from './backups/list.ts';
+import { pruneArchives, removeArchives } from './backups/remove.ts';
+import { exportArchiveFile, importArchiveFile } from './backups/transfer.ts';
+import { verifyArchives } from './backups/verify.ts';
+import { apply } from './deployments/apply.ts';
+import { previewPlan } from './deployments/preview.ts';
+import { confirmPrune, reviewPrune } from './deployments/prune-review.ts';
+import { reconcileNow } from './deployments/reconcile.ts';
+import { rollBackStack } from './deployments/rollback.ts';
+import { expose, exposeDetailed, exposeUnredacted } from './expose.ts';
+import { getHookChart, listHookSequences } from './hooks/sequences.ts';
+import { checkPullRequest } from './stacks/check.ts';
+import { getStack } from './stacks/details.ts';
+import { resumeStack, suspendStack } from './stacks/holds.ts';
+import { listStacks } from './stacks/status.ts';
+import { waitForStack } from './stacks/wait.ts';
+import { runDoctor } from './system/doctor/doctor.ts';
+import { runController } from './system/run-controller.ts';
+import { findDeniedTip } from './trust/denied-tip.ts';
+import { getTrustStatus } from './trust/status.ts';
+import { getSecretMetadata, listSecrets, removeSecret, revealSecret, setSecret } from './vault/secrets.ts';
+import { exportSecrets, getRecipient, importSecrets } from './vault/transfer.ts';
 
+/**
+ * A method takes plain input and, if it can take long, a `Call`. It returns the redacted JSON that `-o json` prints,
+ * either alone or as the `result` of a `Detailed` reply. Thrown errors are not redacted: the caller that prints them does that.
+ */
 export class App {
-  readonly deps: Dependencies;
-  readonly ctx: OperationContext;
-  readonly vault: VaultService;
+  readonly stacks;
+  readonly deployments;
+  readonly hooks;
+  readonly backups;
+  readonly requests;
+  readonly trust;
+  readonly vault;
+  readonly system;
 
   constructor(deps: Dependencies) {
-    this.deps = deps;
-    this.ctx = new OperationContext(deps);
-    this.ctx.createArchive = createBackupAction(this.ctx);
-    this.vault = new VaultService(deps);
-  }
-
-  get archives(): ArchiveCatalog {
-    return new ArchiveCatalog(this.deps);
-  }
-
-  readonly findRootStack = this.#bind(resolveRootAlias);
-  readonly fleet = this.#bind(fetchFleet);
-  readonly validate = this.#bind(validateFleet);
-  readonly validateDeclarations = this.#bind(validateDeclarations);
-  readonly render = this.#bind(renderStack);
-  readonly plan = this.#bind(createPlan);
-  readonly checkTip = this.#bind(checkTip);
-  readonly previewSteps = this.#bind(previewSteps);
-  readonly savePlan = this.#bind(savePlan);
-  readonly revalidatePlan = this.#bind(revalidatePlan);
-  readonly apply = this.#bind(applyPlan);
-  readonly acceptWithoutDeploy = this.#bind(acceptWithoutDeploy);
-  readonly updateBlockedStatuses = this.#bind(updateBlockedStatuses);
-  readonly status = this.#bind(listStatuses);
-  readonly getStackStatus = this.#bind(getStackStatus);
-  readonly diff = this.#bind(diffStack);
-  readonly diffFiles = this.#bind(diffFiles);
-  readonly resolveFiles = this.#bind(resolveFiles);
-  readonly controller = this.#bind(findController);
-  readonly triggerReconcile = this.#bind(triggerReconcile);
-  readonly wait = this.#bind(waitForCondition);
-  readonly history = this.#bind(listRuns);
-  readonly events = this.#bind(listEvents);
-  readonly trace = this.#bind(traceContainers);
-  readonly notifyController = this.#bind(notifyController);
-  readonly findActiveRun = this.#bind(findActiveRun);
-  readonly hold = this.#bind(holdStack);
-  readonly runLifecycleAction = this.#bind(changeRunState);
-  readonly logs = this.#bind(streamLogs);
-  readonly accept = this.#bind(acceptTip);
-  readonly trustStatus = this.#bind(loadTrust);
-  readonly requests = this.#bind(listRequests);
-  readonly receipt = this.#bind(getReceipt);
-  readonly backup = this.#bind(backUpStack);
-  readonly backupGroup = this.#bind(backUpGroup);
-  readonly drill = this.#bind(drillStack);
-  readonly openArchives = this.#bind(openArchives);
-  readonly replicas = this.#bind(listReplicas);
-  readonly replicate = this.#bind(replicateArchives);
-  readonly fetchFromReplica = this.#bind(fetchArchive);
-  readonly liftHolds = this.#bind(liftHolds);
-  readonly previewRollback = this.#bind(planRollback);
-  readonly rollback = this.#bind(recordRollback);
-  readonly previewPrune = this.#bind(previewPrune);
-  readonly prune = this.#bind(pruneStacks);
-  readonly runHooks = this.#bind(runHooks);
-  readonly hookLogs = this.#bind(getHookLogs);
-  readonly scale = this.#bind(scaleServices);
-  readonly unlock = this.#bind(unlockStack);
-  readonly createController = this.#bind(createController);
-
-  #bind<Args extends unknown[], Result>(
-    useCase: (ctx: OperationContext, ...args: Args) => Result,
-  ): (...args: Args) => Result {
-    return (...args) => useCase(this.ctx, ...args);
+    const ctx = new OperationContext(deps);
+    ctx.createArchive = createBackupAction(ctx);
+    this.stacks = {
+      list: expose(ctx, listStacks),
+      get: expose(ctx, getStack),
+      wait: expose(ctx, waitForStack),
+      history: expose(ctx, listRuns),
+      events: expose(ctx, listEvents),
+      followEvents: expose(ctx, followEvents),
+      logs: expose(ctx, streamLogs),
+      trace: expose(ctx, traceContainers),
+      validate: exposeDetailed(ctx, validateFleet),
+      check: exposeDetailed(ctx, checkPullRequest),
+      render: exposeDetailed(ctx, renderStack),
+      suspend: exposeDetailed(ctx, suspendStack),
+      resume: expose(ctx, resumeStack),
+      changeRunState: expose(ctx, changeRunState),
+      scale: expose(ctx, scaleServices),
+      // The name becomes the input of another method.
+      resolveRootAlias: exposeUnredacted(ctx, resolveRootAlias),
+    };
+    this.deployments = {
+      plan: exposeDetailed(ctx, previewPlan),
+      diff: exposeDetailed(ctx, diffStack),
+      apply: exposeDetailed(ctx, apply),
+      reconcile: exposeDetailed(ctx, reconcileNow),
+      rollback: exposeDetailed(ctx, rollBackStack),
+      previewPrune: exposeDetailed(ctx, reviewPrune),
+      prune: exposeDetailed(ctx, confirmPrune),
+      resolveFiles: expose(ctx, resolveFiles),
+    };
+    this.hooks = {
+      show: expose(ctx, listHookSequences),
+      graph: expose(ctx, getHookChart),
+      run: expose(ctx, runHooks),
+      logs: expose(ctx, getHookLogs),
+    };
+    this.backups = {
+      create: expose(ctx, backUpStack),
+      createGroup: expose(ctx, backUpGroup),
+      list: expose(ctx, listArchives),
+      show: exposeDetailed(ctx, showArchive),
+      verify: expose(ctx, verifyArchives),
+      drill: expose(ctx, drillStack),
+      prune: exposeDetailed(ctx, pruneArchives),
+      remove: expose(ctx, removeArchives),
+      replicas: expose(ctx, listReplicas),
+      replicate: exposeDetailed(ctx, replicateArchives),
+      fetch: expose(ctx, fetchArchive),
+      export: expose(ctx, exportArchiveFile),
+      import: expose(ctx, importArchiveFile),
+    };
+    this.requests = { list: expose(ctx, listRequests), receipt: expose(ctx, getReceipt) };
+    this.trust = {
+      status: expose(ctx, getTrustStatus),
+      checkTip: expose(ctx, findDeniedTip),
+      accept: expose(ctx, acceptTip),
+    };
+    this.vault = {
+      list: expose(ctx, listSecrets),
+      describe: expose(ctx, getSecretMetadata),
+      reveal: exposeUnredacted(ctx, revealSecret),
+      set: expose(ctx, setSecret),
+      remove: expose(ctx, removeSecret),
+      recipient: expose(ctx, getRecipient),
+      export: exposeUnredacted(ctx, exportSecrets),
+      import: expose(ctx, importSecrets),
+    };
+    this.system = {
+      nowMs: (): number => deps.clock.nowMs(),
+      controller: expose(ctx, findController),
+      runController: expose(ctx, runController),
+      locks: expose(ctx, listLocks),
+      unlock: expose(ctx, unlockStack),
+      doctor: expose(ctx, runDoctor),
+    };
   }
 }
-
-export type { ListedArchive } from '../operations/archive/catalog.ts';
-export type { Handover, SecretName, StackDiff };
-export { FLEET, formatDiscard, formatDiscarded };

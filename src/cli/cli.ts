@@ -20,6 +20,7 @@ import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
 import { expandRootAlias } from './root-alias.ts';
+import { oneLine } from './views/table.ts';
 
 export interface CliOptions {
   readonly io: Io;
@@ -66,6 +67,8 @@ export async function runCli(options: CliOptions): Promise<number> {
       opened ??= options.open({ ...flags, ...overrides }, needs);
       return opened;
     };
+    // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
+    const stop = command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]);
     const code = await command.run({
       io,
       ...(await expandRootAlias(command, { flags, args }, options.open)),
@@ -77,8 +80,8 @@ export async function runCli(options: CliOptions): Promise<number> {
       ...(options.clone ? { clone: options.clone } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
       bundled: options.bundled ?? (async () => ({})),
-      // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
-      stop: command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]),
+      call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },
+      stop,
       forceStop: options.forceStop,
     });
     return code;

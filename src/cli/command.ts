@@ -1,6 +1,7 @@
 // The declaration of a command, from which its parsing, help and completion are derived.
 
 import type { App } from '../app/app.ts';
+import type { Call } from '../app/call.ts';
 import type { Clone } from '../app/clone/clone-service.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
@@ -61,6 +62,8 @@ export interface CommandContext {
   readonly stop: AbortSignal;
   /** Aborts on the second termination signal: cancel running work too. */
   readonly forceStop: AbortSignal;
+  /** Passes both signals to a service method, and prints its progress messages. */
+  readonly call: Call;
 }
 
 export interface Command {

@@ -5,12 +5,11 @@ import { type CommandContext, UsageError } from './command.ts';
 export async function requireConfirmation(
   { io, flags, stop }: Pick<CommandContext, 'io' | 'flags' | 'stop'>,
   question: string,
+  help = 'review the output above, then pass --yes',
 ): Promise<void> {
   if (flags['yes']) return;
   if (!io.interactive)
-    throw new UsageError(
-      'cannot ask for confirmation: not running in a terminal\n  help     review the output above, then pass --yes',
-    );
+    throw new UsageError(`cannot ask for confirmation: not running in a terminal\n  help     ${help}`);
   if (await io.confirm(question, stop)) return;
   const { DeclinedError } = await import('../engine/pipeline.ts');
   throw new DeclinedError();

@@ -25,7 +25,7 @@ export async function expandRootAlias(
   let opened: OpenedApp | undefined;
   try {
     opened = await open(flags, deployedOnly ? 'source' : 'state');
-    const name = await opened.app.findRootStack({ deployedOnly });
+    const name = await opened.app.stacks.resolveRootAlias({ deployedOnly });
     return {
       args: args.map((arg, index) => (isAlias(arg, index) ? name : arg)),
       flags:

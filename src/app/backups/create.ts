@@ -6,13 +6,13 @@ import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import type { BackupResult } from '../../state/records/backup.ts';
 import { requireStack } from '../stacks/lookup.ts';
+import type { Call, StackInput } from '../call.ts';
 
 /** Creates an archive of a deployed stack. */
 export async function backUpStack(
   ctx: OperationContext,
-  stack: string,
-  signal: AbortSignal,
-  note: (line: string) => void,
+  { stack }: StackInput,
+  { signal, note }: Call,
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps.store, stack)) throw stackNotDeployedFault(stack);
@@ -22,9 +22,8 @@ export async function backUpStack(
 /** Archives each stack of a group, and stores a group manifest with their dependency graph. */
 export function backUpGroup(
   ctx: OperationContext,
-  group: string,
-  signal: AbortSignal,
-  note: (line: string) => void,
+  { group }: { readonly group: string },
+  { signal, note }: Call,
 ): Promise<GroupBackupResult> {
   return backupGroup(ctx, group, signal, note);
 }

@@ -2,13 +2,9 @@
 import type { OperationContext } from '../../operations/context.ts';
 import { drill } from '../../operations/restore/drill/drill.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
+import type { Call, StackInput } from '../call.ts';
 
 /** Rehearses a restore of the newest archive of a stack. */
-export function drillStack(
-  ctx: OperationContext,
-  stack: string,
-  signal: AbortSignal,
-  note: (line: string) => void,
-): Promise<LastDrill> {
+export function drillStack(ctx: OperationContext, { stack }: StackInput, { signal, note }: Call): Promise<LastDrill> {
   return drill(ctx, stack, { signal, note });
 }

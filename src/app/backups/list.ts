@@ -1,8 +1,41 @@
 // Lists archives and reads their manifests.
-import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
-import type { OperationContext } from '../../operations/context.ts';
 
-/** Returns the archives of the named replica, or by default those of the main store. */
-export function openArchives(ctx: OperationContext, replica: string | undefined): ArchiveCatalog {
-  return new ArchiveCatalog(ctx.deps, replica);
+import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
+import { ArchiveCatalog, type ListedArchive } from '../../operations/archive/catalog.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Detailed } from '../call.ts';
+
+export interface StoreInput {
+  /** The name of a replica. By default, the main store. */
+  readonly store?: string | undefined;
+}
+
+export interface ArchiveFilter extends StoreInput {
+  readonly stack?: string | undefined;
+}
+
+export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
+
+export interface ArchiveDescription {
+  readonly id: string;
+  readonly signedBy: string;
+  readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
+}
+
+export async function listArchives(
+  ctx: OperationContext,
+  { store, stack }: ArchiveFilter,
+): Promise<readonly ArchiveSummary[]> {
+  const archives = await new ArchiveCatalog(ctx.deps, store).list(stack);
+  return archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata }));
+}
+
+/** Here and in the other backup methods, an archive's ID may be shortened to a unique prefix. */
+export async function showArchive(
+  ctx: OperationContext,
+  { store, id }: StoreInput & { readonly id: string },
+): Promise<Detailed<ArchiveDescription, ParsedArchive | ParsedGroup>> {
+  const catalog = new ArchiveCatalog(ctx.deps, store);
+  const { read, signedBy } = await catalog.show(await catalog.find(id));
+  return { result: { id: read.id, signedBy, manifest: read.manifest }, details: read };
 }

@@ -6,12 +6,12 @@ import {
   fetchFromReplica,
   listReplicaStatuses,
   type ReplicaStatus,
-  type ReplicateOptions,
   type ReplicationResult,
   replicateAndRecord,
   requireReplica,
 } from '../../operations/archive/replicate.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import type { Call, Detailed } from '../call.ts';
 
 export interface ReplicaRun {
   readonly name: string;
@@ -24,31 +24,59 @@ export function listReplicas(ctx: OperationContext): readonly ReplicaStatus[] {
   return listReplicaStatuses(ctx.deps);
 }
 
+export interface ReplicateInput {
+  /** If empty, all missing archives are copied. */
+  readonly ids: readonly string[];
+  /** The name of one replica. By default, all replicas. */
+  readonly to?: string | undefined;
+}
+
+export interface ReplicaResult extends Partial<ReplicationResult> {
+  readonly replica: string;
+  readonly fault: Pick<Fault, 'name' | 'code' | 'data'> | null;
+}
+
 /** Copies the missing archives to the replicas. A failing replica does not stop the others. */
 export async function replicateArchives(
   ctx: OperationContext,
-  { to, ...options }: ReplicateOptions & { readonly to?: string },
-): Promise<readonly ReplicaRun[]> {
-  const replicas = ctx.deps.archives?.replicas ?? [];
+  input: ReplicateInput,
+  { signal, note }: Call,
+): Promise<Detailed<readonly ReplicaResult[], readonly ReplicaRun[]>> {
+  const ids: string[] = [];
+  for (const id of input.ids) ids.push(await new ArchiveCatalog(ctx.deps).find(id));
+  const options = { signal, note, ...(ids.length > 0 ? { ids } : {}) };
+  const replicas = input.to === undefined ? (ctx.deps.archives?.replicas ?? []) : [requireReplica(ctx.deps, input.to)];
   const runs: ReplicaRun[] = [];
-  for (const replica of to === undefined ? replicas : [requireReplica(ctx.deps, to)])
+  for (const replica of replicas)
     runs.push({ name: replica.name, ...(await replicateAndRecord(ctx.deps, replica, options)) });
-  return runs;
+  return {
+    result: runs.map(({ name, done, fault }) => ({
+      replica: name,
+      ...done,
+      fault: fault && { name: fault.name, code: fault.code, data: fault.data },
+    })),
+    details: runs,
+  };
 }
 
-/**
- * Copies an archive from a replica into the main store. `trust` permanently adds another controller's key to the
- * trusted keys.
- */
-export function fetchArchive(
-  ctx: OperationContext,
-  from: string,
-  id: string,
-  trust: string | undefined,
-  signal: AbortSignal,
-): Promise<ArchiveCopyResult> {
-  const replica = requireReplica(ctx.deps, from);
-  return new ArchiveCatalog(ctx.deps).withTrustedKey(trust, (extraKeys) =>
+export interface FetchInput {
+  readonly id: string;
+  /** The name of the replica. */
+  readonly from: string;
+  /** Another controller's signing key, which is added to the trusted keys permanently. */
+  readonly trustKey?: string | undefined;
+}
+
+export interface FetchResult extends ArchiveCopyResult {
+  readonly id: string;
+}
+
+/** Copies an archive from a replica into the main store. */
+export async function fetchArchive(ctx: OperationContext, input: FetchInput, { signal }: Call): Promise<FetchResult> {
+  const id = await new ArchiveCatalog(ctx.deps, input.from).find(input.id);
+  const replica = requireReplica(ctx.deps, input.from);
+  const copied = await new ArchiveCatalog(ctx.deps).withTrustedKey(input.trustKey, (extraKeys) =>
     fetchFromReplica(ctx.deps, replica, id, signal, extraKeys),
   );
+  return { id, ...copied };
 }

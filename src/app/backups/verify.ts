@@ -1,5 +1,10 @@
 // Checks the signatures and digests of archives.
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { ArchiveIntegrity } from '../../ports/archive-store.ts';
+import type { StreamCall } from '../call.ts';
+import type { StoreInput } from './list.ts';
 
 /** An archive that could not be read. Its integrity is unknown, and the remaining archives are still verified. */
 export interface UnreadableArchive {
@@ -7,8 +12,33 @@ export interface UnreadableArchive {
   readonly fault: { readonly code: Fault['code']; readonly message: string; readonly help: string };
 }
 
+export type ArchiveVerification = ArchiveIntegrity | UnreadableArchive;
+
+export async function verifyArchives(
+  ctx: OperationContext,
+  { store, ids }: StoreInput & { readonly ids: readonly string[] },
+  { signal, onItem }: StreamCall<ArchiveVerification>,
+): Promise<void> {
+  const catalog = new ArchiveCatalog(ctx.deps, store);
+  const targets: (string | UnreadableArchive)[] = [];
+  // Resolve all IDs first, so that a typo is reported before the slow verification starts.
+  for (const id of ids)
+    try {
+      targets.push(await catalog.find(id));
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'USAGE') throw error;
+      targets.push(toUnreadableArchive(error, id, signal));
+    }
+  for (const target of targets)
+    onItem(
+      typeof target === 'string'
+        ? await catalog.verify(target, signal).catch((error: unknown) => toUnreadableArchive(error, target, signal))
+        : target,
+    );
+}
+
 /** Rethrows the error after a cancellation, so that the remaining archives are skipped. */
-export function toUnreadableArchive(error: unknown, id: string, signal: AbortSignal): UnreadableArchive {
+function toUnreadableArchive(error: unknown, id: string, signal: AbortSignal): UnreadableArchive {
   if (signal.aborted) throw error;
   const { code, message, help } = asFault(error, 'ARCHIVE_FAILED');
   return { id, fault: { code, message, help } };

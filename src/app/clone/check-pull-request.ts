@@ -1,6 +1,7 @@
 // Checks whether the requests in a pull request have their signatures.
 
-import { requestPath } from '../../core/trust/request/request-file.ts';
+import { parseRequestPath, requestPath } from '../../core/trust/request/request-file.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { CloneRequestEvaluation, CloneService } from './clone-service.ts';
 import type { TrustChanges } from './trust-changes.ts';
 
@@ -19,7 +20,7 @@ export interface RequestRow {
   readonly on: string | null;
 }
 
-export const toRequestRow = (id: string, request: CloneRequestEvaluation, baseBranch: string | null): RequestRow => ({
+const toRequestRow = (id: string, request: CloneRequestEvaluation, baseBranch: string | null): RequestRow => ({
   id,
   on: baseBranch,
   state: request.state,
@@ -33,9 +34,29 @@ export const toRequestRow = (id: string, request: CloneRequestEvaluation, baseBr
 });
 
 /** States in which a request needs no more signatures. */
-export const PASSING_STATES = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
+const PASSING_STATES = new Set(['ready', 'scheduled', 'expired', 'withdrawn', 'rejected']);
 
-export async function findBaseWithRequest(
+export const isPassing = (row: RequestRow): boolean => row.on !== null || PASSING_STATES.has(row.state);
+
+export const listRequestIds = ({ listing }: FleetSnapshot): readonly string[] =>
+  listing.entries.flatMap(({ path }) => parseRequestPath(path) ?? []);
+
+export async function evaluateCloneRequests(
+  service: CloneService,
+  ids: readonly string[],
+  bases: readonly TrustChanges[],
+): Promise<readonly RequestRow[]> {
+  const authority = await service.readAuthority();
+  const rows: RequestRow[] = [];
+  for (const id of ids) {
+    const evaluation = await service.evaluate(authority, id);
+    if (evaluation)
+      rows.push(toRequestRow(id, evaluation, await findBaseWithRequest(service, bases, id, evaluation.bytes)));
+  }
+  return rows;
+}
+
+async function findBaseWithRequest(
   { clone }: CloneService,
   bases: readonly TrustChanges[],
   id: string,

@@ -1,4 +1,5 @@
 // Compares one stack in git with what is running.
+
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -6,9 +7,26 @@ import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { fetchFleet } from '../source.ts';
 import { createPlan } from './plan.ts';
+import type { StackDiff } from '../../core/diff/change.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Detailed, StackInput } from '../call.ts';
+
+/** The differences, the errors of an invalid stack, or null if another error prevented the comparison. */
+export type DiffResult = StackDiff | { readonly stack: string; readonly diagnostics: readonly Diagnostic[] } | null;
+
+export async function diffStack(
+  ctx: OperationContext,
+  { stack }: StackInput,
+): Promise<Detailed<DiffResult, { readonly evaluation: StackEvaluation }>> {
+  const evaluation = await evaluateStack(ctx, stack);
+  if (evaluation.kind === 'invalid')
+    return { result: { stack, diagnostics: evaluation.diagnostics }, details: { evaluation } };
+  const evaluated = evaluation.kind === 'refused' ? evaluation.evaluated : evaluation;
+  return { result: evaluated?.diff ?? null, details: { evaluation } };
+}
 
 /** Throws if the newest commit is rejected, because it then does not define the desired state. */
-export async function diffStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
+export async function evaluateStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
   const snapshot = await fetchFleet(ctx);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
   if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))

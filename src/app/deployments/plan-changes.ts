@@ -42,3 +42,5 @@ export const willDeploy = ({ work }: PlanView, stack: string): boolean => work.s
 export function hasChanges(view: PlanView): boolean {
   return countChanges(view).size > 0 || view.interrupted.size > 0;
 }
+
+export const hasWork = (view: PlanView): boolean => view.work.length > 0 || hasChanges(view);

@@ -1,11 +1,58 @@
 // Converts a plan to the JSON that `plan`, `apply` and `check` print.
+
+import type { StackDiff } from '../../core/diff/change.ts';
+import type { Fault } from '../../core/fault.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { PlanView } from './plan.ts';
 import { countChanges } from './plan-changes.ts';
 
+export type FaultSummary = Pick<Fault, 'code' | 'message'>;
+
+export type SkippedStack =
+  | FaultSummary
+  | { readonly code: 'INVALID_SPEC'; readonly diagnostics: readonly Diagnostic[] };
+
+interface ComparedStack extends Pick<StackDiff, 'changes' | 'untouched' | 'warnings'> {
+  readonly state: StackDiff['situation'];
+  /** The digest of the desired state. */
+  readonly desired: string;
+  readonly hooks: readonly HookPreview[];
+  readonly held?: Hold;
+}
+
+export type PlannedStack = { readonly stack: string } & (
+  | ComparedStack
+  | { readonly state: 'invalid'; readonly diagnostics: readonly Diagnostic[] }
+  | ({ readonly state: 'refused'; readonly changes: StackDiff['changes'] } & FaultSummary)
+);
+
+/** The JSON form of a `PlanView`. Its field names are a stable interface, and it contains no secrets. */
+export interface PlanResult {
+  readonly windlass: 'plan-view';
+  readonly version: 1;
+  readonly revision: string;
+  readonly digest: string;
+  readonly counts: Readonly<Record<string, number>>;
+  readonly stacks: readonly PlannedStack[];
+  readonly interrupted: Readonly<Record<string, readonly string[]>>;
+  readonly uninstall: readonly string[];
+  readonly uninstallBefore: Readonly<Record<string, { readonly stack: string; readonly takes: string }>>;
+  readonly uninstallHooks: Readonly<Record<string, readonly HookPreview[]>>;
+  readonly lostHooks: Readonly<Record<string, string>>;
+  readonly kept: readonly string[];
+  readonly byRequest: readonly string[];
+  readonly guard: string | null;
+  readonly pruneDigest: string;
+  readonly refused: FaultSummary | null;
+  readonly diagnostics: readonly Diagnostic[];
+}
+
 /** Maps each stack that an apply skipped to the error that caused it. */
-export function skippedStacksToJson(view: PlanView): Record<string, unknown> {
+export function listSkippedStacks(view: PlanView): Record<string, SkippedStack> {
   return Object.fromEntries(
-    view.evaluations.flatMap((stack): [string, unknown][] =>
+    view.evaluations.flatMap((stack): [string, SkippedStack][] =>
       stack.kind === 'invalid'
         ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
         : stack.kind === 'refused'
@@ -15,8 +62,7 @@ export function skippedStacksToJson(view: PlanView): Record<string, unknown> {
   );
 }
 
-/** Builds the output of `plan -o json`. Its field names are a stable interface, and it contains no secrets. */
-export function planToJson(view: PlanView): unknown {
+export function toPlanResult(view: PlanView): PlanResult {
   const names = new Set(view.prunePlan.removable.map((candidate) => candidate.stack));
   return {
     windlass: 'plan-view',

@@ -1,10 +1,29 @@
 // Reads the stored output of a hook phase.
-import type { HookPhase } from '../../core/hook/phase.ts';
+
+import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readHookLogs } from '../../operations/hooks/run-history.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import type { PhaseInput } from './sequences.ts';
 
-/** Returns the output of each action in the phase's last run. */
-export function getHookLogs(ctx: OperationContext, stack: string, phase: HookPhase): readonly StoredActionLog[] {
-  return readHookLogs(ctx, stack, phase);
+export interface HookLogsInput extends PhaseInput {
+  /** The number of one action. By default, all actions. */
+  readonly action?: string | undefined;
+}
+
+/** Returns the output of each action in the phase's last run. Throws NOT_FOUND for an unknown stack or action. */
+export async function getHookLogs(
+  ctx: OperationContext,
+  { stack, phase, action }: HookLogsInput,
+): Promise<readonly StoredActionLog[]> {
+  const logs = readHookLogs(ctx, stack, phase);
+  if (logs.length === 0) await requireStack(ctx, stack);
+  if (action === undefined) return logs;
+  const selected = logs.filter((entry) => entry.id === action);
+  if (selected.length === 0)
+    throw new Fault('NOT_FOUND', `the last run of ${phase} for ${stack} has no action ${action}`, {
+      data: { known: logs.map((entry) => entry.id) },
+    });
+  return selected;
 }

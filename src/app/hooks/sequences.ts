@@ -1,7 +1,15 @@
 // Describes a stack's hooks at the newest commit, without using the engine or the vault.
-import type { HookAction } from '../../core/hook/action.ts';
-import type { HookPhase } from '../../core/hook/phase.ts';
+import { ACTION_KINDS, type HookAction } from '../../core/hook/action.ts';
+import { compileHookChart } from '../../core/hook/compile.ts';
+import { renderHooks } from '../../core/render/hooks.ts';
 import { replaceTokens } from '../../core/render/secrets/token.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import { type HookPhase, PHASES } from '../../core/spec/kinds/hooks.ts';
+import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import type { StackInput } from '../call.ts';
+import { fetchFleet } from '../source.ts';
 
 export interface PhaseActions {
   readonly phase: HookPhase;
@@ -9,9 +17,43 @@ export interface PhaseActions {
 }
 
 /** Returns a deep copy in which every secret placeholder is replaced by its reference. */
-export function showSecretRefs<T>(value: T): T {
+function showSecretRefs<T>(value: T): T {
   if (typeof value === 'string') return replaceTokens(value, (ref) => ref) as T;
   if (Array.isArray(value)) return value.map(showSecretRefs) as T;
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, showSecretRefs(item)])) as T;
+}
+
+export interface PhaseInput extends StackInput {
+  readonly phase: HookPhase;
+}
+
+/** Returns the phases that have actions, with secrets shown as references. Throws InvalidStack or NOT_FOUND. */
+export async function listHookSequences(
+  ctx: OperationContext,
+  input: StackInput & { readonly phase?: HookPhase | undefined },
+): Promise<readonly PhaseActions[]> {
+  const { fleet, revision } = await fetchFleet(ctx);
+  const stack = fleet.stacks.get(input.stack);
+  if (!stack) {
+    const diagnostics = fleet.broken.get(input.stack);
+    throw diagnostics ? new InvalidStack(diagnostics) : unknownStackFault(input.stack, fleet, revision);
+  }
+  const errors: Diagnostic[] = [];
+  const sequences = (input.phase === undefined ? PHASES : [input.phase]).map((phase) => {
+    const { actions, diagnostics } = renderHooks(stack, fleet.stacks, phase);
+    errors.push(...diagnostics);
+    return { phase, actions };
+  });
+  if (errors.length > 0) throw new InvalidStack(errors);
+  return showSecretRefs(sequences.filter(({ actions }) => actions.length > 0));
+}
+
+/** Returns the state machine that runs a phase, or null if the phase has no actions. */
+export async function getHookChart(
+  ctx: OperationContext,
+  input: PhaseInput,
+): Promise<ReturnType<typeof compileHookChart> | null> {
+  const [sequence] = await listHookSequences(ctx, input);
+  return sequence ? compileHookChart({ stack: input.stack, ...sequence, actors: ACTION_KINDS }) : null;
 }

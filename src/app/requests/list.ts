@@ -37,7 +37,10 @@ export interface RequestView {
 }
 
 /** Evaluates the requests of the newest commit and adds those in the ledger, sorted by ID. */
-export async function listRequests(ctx: OperationContext, only?: string): Promise<readonly RequestView[]> {
+export async function listRequests(
+  ctx: OperationContext,
+  { id: only }: { readonly id?: string | undefined } = {},
+): Promise<readonly RequestView[]> {
   const trust = await loadTrust(ctx);
   const views = new Map<string, RequestView>();
   const add = async (id: string, evaluation: RequestEvaluation | null): Promise<void> => {

@@ -4,7 +4,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import type { Receipt } from '../../ports/ledger.ts';
 
 /** Returns the receipt of a claimed request. Throws NOT_FOUND. */
-export function getReceipt(ctx: OperationContext, id: string): Receipt {
+export function getReceipt(ctx: OperationContext, { id }: { readonly id: string }): Receipt {
   const receipt = ctx.deps.trust?.ledger?.receipt(id);
   if (!receipt) throw new Fault('NOT_FOUND', `no receipt exists for request ${id}`);
   return receipt;

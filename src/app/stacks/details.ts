@@ -1,21 +1,47 @@
 // Collects everything that is known about one stack.
-import { getBackupStatus } from '../../operations/backup/backup-schedule.ts';
+
+import type { Applied, Attempt } from '../../core/state/applied.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
-import { getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
+import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
+import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { listStatuses, type StackStatus } from './status.ts';
+import { listStacks, type StackSummary } from './status.ts';
+
+/** The optional fields are absent for a stack that is declared but has no stored status yet. */
+export interface StackStatus extends Omit<StackSummary, 'revision'> {
+  readonly applied: Applied | null;
+  readonly attempt: Attempt | null;
+  /** Null if the stack has neither archives nor a backup schedule. */
+  readonly backup?: BackupStatus | null;
+  /** Null if the stack has no drills. */
+  readonly drill?: DrillStatus | null;
+  /** The tracked files that the stack's services have changed. */
+  readonly serviceFiles?: readonly ServiceFile[];
+  readonly lastRun: RunRecord | null;
+}
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
-export async function getStackStatus(ctx: OperationContext, name: string): Promise<StackStatus> {
-  const stored = listStatuses(ctx).find((status) => status.name === name);
-  if (stored)
-    return {
-      ...stored,
-      backup: getBackupStatus(ctx, name),
-      drill: getDrillStatus(ctx, name),
-      serviceFiles: await listAllServiceFiles(ctx.deps, name),
-    };
-  await requireStack(ctx, name);
-  return { name, conditions: [], applied: null, attempt: null, holds: [] };
+export async function getStack(ctx: OperationContext, { stack: name }: StackInput): Promise<StackStatus> {
+  const { store } = ctx.deps;
+  const summary = listStacks(ctx).find((stack) => stack.name === name);
+  const lastRun = store.runs({ stack: name, limit: 1 })[0] ?? null;
+  if (!summary) {
+    await requireStack(ctx, name);
+    return { name, conditions: [], applied: null, attempt: null, holds: [], lastRun };
+  }
+  return {
+    name,
+    conditions: summary.conditions,
+    applied: store.applied(name),
+    attempt: store.attempt(name),
+    holds: summary.holds,
+    backup: getBackupStatus(ctx, name),
+    drill: getDrillStatus(ctx, name),
+    serviceFiles: await listAllServiceFiles(ctx.deps, name),
+    lastRun,
+  };
 }

@@ -8,19 +8,45 @@ import type { OperationContext } from '../../operations/context.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
+import type { Detailed, StackInput } from '../call.ts';
+import { notifyController } from '../system/controller-link.ts';
+import { requireStack } from './lookup.ts';
+
+export interface Suspension extends StackInput {
+  readonly reason: string;
+  /** When the suspension ends, or 0 if it lasts until the stack is resumed. */
+  readonly untilMs: number;
+}
+
+export interface ResumeResult extends StackInput {
+  readonly lifted: readonly Hold[];
+}
+
+export async function suspendStack(
+  ctx: OperationContext,
+  { stack, reason, untilMs }: Suspension,
+): Promise<Detailed<Suspension, { readonly activeRun: RunRecord | null }>> {
+  await requireStack(ctx, stack);
+  ctx.deps.store.putHold(stack, { kind: 'suspended', reason, untilMs, service: '', sinceMs: ctx.deps.clock.nowMs() });
+  await notifyController(ctx, stack);
+  return { result: { stack, reason, untilMs }, details: { activeRun: findActiveRun(ctx, stack) } };
+}
+
+export async function resumeStack(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
+  await requireStack(ctx, stack);
+  const lifted = liftHolds(ctx, stack);
+  await notifyController(ctx, stack);
+  return { stack, lifted };
+}
 
 /** Returns the run that is in progress on a stack, or null if the stack is not locked. */
-export function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
+function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
   if (!isLocked(ctx.deps, stack)) return null;
   return ctx.deps.store.runs({ stack, outcome: 'running', limit: 1 })[0] ?? null;
 }
 
-export function holdStack(ctx: OperationContext, stack: string, hold: Omit<Hold, 'sinceMs' | 'service'>): void {
-  ctx.deps.store.putHold(stack, { ...hold, service: '', sinceMs: ctx.deps.clock.nowMs() });
-}
-
 /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
-export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
+function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
   const { store } = ctx.deps;
   assertNotRestoring(ctx, stack);
   assertNotMoving(ctx, stack);

@@ -4,15 +4,27 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
+import type { StackInput, StreamCall } from '../call.ts';
 import { requireStack } from './lookup.ts';
+
+export interface LogsInput extends StackInput {
+  readonly service?: string | undefined;
+  /** The number of past lines per container. */
+  readonly tail: number;
+  readonly follow: boolean;
+}
+
+export interface ContainerLogLine {
+  readonly container: string;
+  readonly line: string;
+}
 
 export async function streamLogs(
   ctx: OperationContext,
-  stack: string,
-  service: string | undefined,
-  options: { readonly tail: number; readonly follow: boolean; readonly signal: AbortSignal },
-  onLine: (container: string, line: string) => void,
+  { stack, service, tail, follow }: LogsInput,
+  { stop, onItem }: StreamCall<ContainerLogLine>,
 ): Promise<void> {
+  const options = { tail, follow, signal: stop };
   const index = await ctx.observer.observe('known');
   const containers = (index.containers.get(stack) ?? []).filter(
     (container) => service === undefined || container.service === service,
@@ -27,7 +39,7 @@ export async function streamLogs(
     containers.map(async (container) => {
       try {
         for await (const line of ctx.deps.engine.logs(container.id, options))
-          onLine(container.name, ctx.deps.redact(line.text));
+          onItem({ container: container.name, line: line.text });
       } catch (error) {
         if (!options.signal.aborted) throw error;
       }

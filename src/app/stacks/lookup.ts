@@ -6,7 +6,7 @@ import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts'
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { findRootStack } from '../../operations/source/stack-names.ts';
 import { fetchFleet } from '../source.ts';
-import { listStatuses } from './status.ts';
+import { listStacks } from './status.ts';
 
 /** The stack that the name `root` addresses. */
 export function resolveRootAlias(
@@ -16,9 +16,9 @@ export function resolveRootAlias(
   return findRootStack(ctx.deps.store, deployedOnly ? null : async () => (await fetchFleet(ctx)).fleet);
 }
 
-/** Throws NOT_FOUND like `getStackStatus`, without loading the stack's details. */
+/** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function requireStack(ctx: OperationContext, name: string): Promise<void> {
-  if (listStatuses(ctx).some((status) => status.name === name)) return;
+  if (listStacks(ctx).some((status) => status.name === name)) return;
   const snapshot = await fetchFleet(ctx);
   if (!snapshot.fleet.stacks.has(name) && !snapshot.fleet.broken.has(name))
     throw createUnknownStackFault(ctx, name, snapshot);

@@ -4,15 +4,15 @@ import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { maskModel } from '../../operations/resolve/mask-model.ts';
+import type { Detailed, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from './lookup.ts';
 
-/** The resolved Compose project, secrets masked. `report` gets its warnings and the errors that only prevent a deploy. */
+/** The resolved Compose project, secrets masked. The details are its warnings and the errors that only prevent a deploy. */
 export async function renderStack(
   ctx: OperationContext,
-  name: string,
-  report?: (diagnostic: Diagnostic) => void,
-): Promise<unknown> {
+  { stack: name }: StackInput,
+): Promise<Detailed<unknown, readonly Diagnostic[]>> {
   const newest = await fetchFleet(ctx);
   const requestStack = listRequestStacks(ctx.deps.store, newest.fleet).find((applied) => applied.stack === name);
   const snapshot = requestStack ? await ctx.reader.read(requestStack.revision) : newest;
@@ -23,6 +23,8 @@ export async function renderStack(
     closed: true,
     allowBlocked: true,
   });
-  for (const diagnostic of resolved.diagnostics) report?.(diagnostic);
-  return maskModel(await resolved.modelText(), resolved.desired, ctx.deps.redact);
+  return {
+    result: maskModel(await resolved.modelText(), resolved.desired, ctx.deps.redact),
+    details: resolved.diagnostics,
+  };
 }

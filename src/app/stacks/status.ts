@@ -1,30 +1,21 @@
 // Reads the stored status of all stacks.
-import type { Applied, Attempt, Hold } from '../../core/state/applied.ts';
+import type { Hold } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
-import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
-import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
-import type { DrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 
-export interface StackStatus {
+export interface StackSummary {
   readonly name: string;
   readonly conditions: readonly Condition[];
-  readonly applied: Applied | null;
-  readonly attempt: Attempt | null;
   readonly holds: readonly Hold[];
-  /** Only set for a single stack. Null if it has neither archives nor a backup schedule. */
-  readonly backup?: BackupStatus | null;
-  /** Only set for a single stack. Null if it has no drills. */
-  readonly drill?: DrillStatus | null;
-  /** Only for a single stack: the tracked files that its services have changed. */
-  readonly serviceFiles?: readonly ServiceFile[];
+  /** The deployed commit, or null if the stack was never deployed. */
+  readonly revision: string | null;
 }
 
-export function listStatuses(ctx: OperationContext): readonly StackStatus[] {
+export function listStacks(ctx: OperationContext): readonly StackSummary[] {
   const { store } = ctx.deps;
   const conditions = store.allConditions();
   const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
@@ -35,9 +26,8 @@ export function listStatuses(ctx: OperationContext): readonly StackStatus[] {
   return [...names].sort().map((name) => ({
     name,
     conditions: withUnrestoredReplicas(ctx, name, conditions.get(name) ?? [], unrestored),
-    applied: store.applied(name),
-    attempt: store.attempt(name),
     holds: listVisibleHolds(ctx.deps, name),
+    revision: store.applied(name)?.revision ?? null,
   }));
 }
 

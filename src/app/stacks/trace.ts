@@ -15,7 +15,10 @@ export interface ContainerTrace {
 }
 
 /** Traces a stack's containers, or one container by name or ID, to the commit that deployed them. */
-export async function traceContainers(ctx: OperationContext, subject: string): Promise<readonly ContainerTrace[]> {
+export async function traceContainers(
+  ctx: OperationContext,
+  { subject }: { readonly subject: string },
+): Promise<readonly ContainerTrace[]> {
   const index = await ctx.observer.observe('known');
   const found = index.observed.containers.filter(
     (container) =>

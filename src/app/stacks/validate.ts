@@ -1,8 +1,9 @@
 // Validates the documents and Compose files of the newest commit.
 import { indexObserved } from '../../core/diff/observed-index.ts';
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { plural } from '../../core/plural.ts';
 import { checkRenderedHooks } from '../../core/render/hooks.ts';
-import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -10,6 +11,7 @@ import { validateHookReferences } from '../../operations/hooks/validate-referenc
 import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
 import { tolerateMissingKeys } from '../../operations/sops/decrypt.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import type { Call, Detailed } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 
 /** An empty engine, for checks that use only the declarations. */
@@ -22,11 +24,61 @@ const NOTHING_OBSERVED = indexObserved({
   images: [],
 });
 
+const MAX_PATHS_SHOWN = 3;
+
+export interface ValidationResult {
+  readonly revision: string;
+  readonly stacks: number;
+  readonly worktree?: true;
+  readonly ignoredUncommitted?: readonly string[];
+  readonly diagnostics: readonly Diagnostic[];
+  /** The errors that prevented a stack from being checked. */
+  readonly faults: readonly Pick<Fault, 'code' | 'message' | 'help'>[];
+}
+
+/** `worktree` states that the source was opened with its uncommitted files. */
+export async function validateFleet(
+  ctx: OperationContext,
+  { worktree }: { readonly worktree: boolean },
+  call: Call,
+): Promise<Detailed<ValidationResult, readonly Fault[]>> {
+  // Warn first, so that the hint also appears in a repository that has no commit yet.
+  const ignored = worktree ? [] : await warnAboutUncommitted(ctx, call);
+  const { snapshot, diagnostics, faults } = await collectDiagnostics(ctx);
+  return {
+    result: {
+      revision: snapshot.revision.commit,
+      stacks: snapshot.fleet.stacks.size + snapshot.fleet.broken.size,
+      ...(worktree ? { worktree } : {}),
+      ...(ignored.length > 0 ? { ignoredUncommitted: ignored } : {}),
+      diagnostics: sortDiagnosticsByPosition(diagnostics),
+      faults: faults.map(({ code, message, help }) => ({ code, message, help })),
+    },
+    details: faults,
+  };
+}
+
+async function warnAboutUncommitted(ctx: OperationContext, { note }: Call): Promise<readonly string[]> {
+  try {
+    const paths = (await ctx.deps.source.listUncommitted?.()) ?? [];
+    const shown = paths.slice(0, MAX_PATHS_SHOWN).join(', ') + (paths.length > MAX_PATHS_SHOWN ? ', …' : '');
+    if (paths.length > 0)
+      note(
+        `warning: ignored ${plural(paths.length, 'uncommitted change')} (${shown}); use --worktree to check the working tree`,
+      );
+    return paths;
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    note(`warning: ignored any uncommitted changes: ${error.message}`);
+    return [];
+  }
+}
+
 /**
  * Returns all diagnostics of the newest commit, including its requests and policies. It resolves every stack, so
  * Compose's errors are included.
  */
-export async function validateFleet(ctx: OperationContext): Promise<{
+async function collectDiagnostics(ctx: OperationContext): Promise<{
   readonly snapshot: FleetSnapshot;
   readonly diagnostics: readonly Diagnostic[];
   readonly faults: readonly Fault[];
@@ -67,7 +119,7 @@ export async function validateFleet(ctx: OperationContext): Promise<{
   return { snapshot, diagnostics, faults };
 }
 
-/** Like `validate`, but without resolving the stacks through Compose. */
+/** Checks the documents without resolving the stacks through Compose. */
 export async function validateDeclarations(ctx: OperationContext): Promise<{
   readonly snapshot: FleetSnapshot;
   readonly diagnostics: readonly Diagnostic[];

@@ -2,10 +2,29 @@
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import type { Call, StackInput } from '../call.ts';
+import { fetchFleet } from '../source.ts';
+import { findController } from '../system/controller-link.ts';
+import { requireStack } from './lookup.ts';
 import { withUnrestoredReplicas } from './status.ts';
 
 /** How often `wait` reports what it is waiting for. */
 const WAIT_PROGRESS_MS = 10_000;
+
+export interface WaitInput extends StackInput {
+  readonly type: ConditionType;
+  readonly timeoutMs: number;
+  /** A prefix of the commit at which the condition must be true, or null for any commit. */
+  readonly revision: string | null;
+}
+
+/** Like `waitForCondition`, but also accepts the revision `head`, and fails at once for an unknown stack. */
+export async function waitForStack(ctx: OperationContext, input: WaitInput, call: Call): Promise<Condition | null> {
+  await requireStack(ctx, input.stack);
+  if (!findController(ctx)) call.note('no controller is running on this state directory yet');
+  const revision = input.revision === 'head' ? (await fetchFleet(ctx)).revision.commit : input.revision;
+  return waitForCondition(ctx, { ...input, revision }, call);
+}
 
 /**
  * Waits until the condition is True, at `revision` if one is given. Returns null on timeout, or as soon as a stack
@@ -13,12 +32,8 @@ const WAIT_PROGRESS_MS = 10_000;
  */
 export async function waitForCondition(
   ctx: OperationContext,
-  stack: string,
-  type: ConditionType,
-  timeoutMs: number,
-  revision: string | null,
-  signal?: AbortSignal,
-  note?: (line: string) => void,
+  { stack, type, timeoutMs, revision }: WaitInput,
+  { stop, note }: Call,
 ): Promise<Condition | null> {
   const { store, clock } = ctx.deps;
   let lastReportMs = clock.nowMs();
@@ -35,8 +50,8 @@ export async function waitForCondition(
     if (clock.nowMs() >= deadlineMs) return null;
     if (clock.nowMs() - lastReportMs >= WAIT_PROGRESS_MS) {
       lastReportMs = clock.nowMs();
-      note?.([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
+      note([`still waiting for ${stack}`, found?.reason, found?.message].filter(Boolean).join(': '));
     }
-    await clock.sleep(100, signal);
+    await clock.sleep(100, stop);
   }
 }

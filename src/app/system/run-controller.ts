@@ -1,17 +1,48 @@
 // Runs the controller in this process.
 import { Controller } from '../../controller/controller.ts';
 import type { Log } from '../../core/status/log-entry.ts';
-import type { Observer } from '../../engine/observer.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { toSafeLine } from '../../core/escape-text.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Call } from '../call.ts';
+import { findController } from './controller-link.ts';
 
-export function createController(
+export interface ControllerInput {
+  readonly pollMs: number;
+  readonly intervalMs: number;
+}
+
+/** Runs until the call is stopped. Throws LOCK_HELD if the state directory already has a controller. */
+export async function runController(
   ctx: OperationContext,
-  options: {
-    readonly pollMs: number;
-    readonly intervalMs: number;
-    readonly log: Log;
-    readonly progress?: (stack: string) => Observer;
-  },
-): Controller {
-  return new Controller({ deps: ctx.deps, ...options });
+  input: ControllerInput,
+  { signal, stop, note: log }: Call,
+): Promise<void> {
+  const { deps } = ctx;
+  const running = findController(ctx);
+  if (running)
+    throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
+  const controller = new Controller({
+    deps,
+    ...input,
+    log,
+    // Log the progress of hook steps, because they can take a long time.
+    progress: (stack) => ({
+      onNote: (_phase, _target, step, _slot, line) => {
+        if (step.endsWith('-hooks')) log(`${stack}: ${toSafeLine(deps.redact(line))}`);
+      },
+    }),
+  });
+  await controller.start();
+  // The first fetch may choose the ref.
+  log(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
+  log('ready');
+  const abortWork = (): void => controller.abort();
+  signal.addEventListener('abort', abortWork, { once: true });
+  if (signal.aborted) abortWork();
+  if (!stop.aborted)
+    await new Promise<void>((resolve) => stop.addEventListener('abort', () => resolve(), { once: true }));
+  log('stopping after running work finishes; signal again to stop immediately');
+  await controller.stop();
+  log('stopped; `windlass run` resumes any unfinished work');
 }

@@ -4,8 +4,15 @@ import type { OperationContext } from '../../operations/context.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import { notifyController } from '../system/controller-link.ts';
 
+export interface AcceptResult {
+  readonly accepted: string;
+}
+
 /** Accepts a tip that does not descend from the last accepted commit. */
-export async function acceptTip(ctx: OperationContext, expectedTip: string): Promise<string> {
+export async function acceptTip(
+  ctx: OperationContext,
+  { tip: expectedTip }: { readonly tip: string },
+): Promise<AcceptResult> {
   const { source } = ctx.deps;
   const tip = await source.fetch();
   if (!tip.startsWith(expectedTip))
@@ -13,7 +20,7 @@ export async function acceptTip(ctx: OperationContext, expectedTip: string): Pro
   await verifyTip(ctx, tip);
   await acceptRevision(ctx.deps, tip, { rewritten: true });
   await notifyController(ctx, '', true);
-  return tip;
+  return { accepted: tip };
 }
 
 /** If signatures are required, the operator may accept a rewritten history only if its tip is signed. */

@@ -1,6 +1,6 @@
 // The file format of a vault export.
 import { Fault } from '../../core/fault.ts';
-import type { SecretName } from './secrets.ts';
+import type { SecretName } from './access.ts';
 
 /** The plaintext of an export, before it is encrypted with age. */
 export interface VaultExport {

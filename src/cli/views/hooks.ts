@@ -1,6 +1,6 @@
 // Formats hook sequences and the results of hook runs. Secrets appear as their references.
 
-import { type PhaseActions, showSecretRefs } from '../../app/hooks/sequences.ts';
+import type { PhaseActions } from '../../app/hooks/sequences.ts';
 import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
@@ -10,7 +10,7 @@ import { formatTable, oneLine } from './table.ts';
 export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly PhaseActions[]): string {
   return sequences
     .map(({ phase, actions }) => {
-      const rows = flattenActions(showSecretRefs(actions)).map((action) => [
+      const rows = flattenActions(actions).map((action) => [
         action.id,
         formatActionName(action),
         formatDuration(action.timeoutMs),

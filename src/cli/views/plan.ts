@@ -1,6 +1,5 @@
 // Formats a plan as text: the changes to each stack, a count of unchanged stacks, a summary and the digest.
 
-import type { Handover } from '../../app/app.ts';
 import type { PlanView } from '../../app/deployments/plan.ts';
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
@@ -98,7 +97,11 @@ export const formatRetainedStack = (stack: string, byRequest: readonly string[])
     ? `${stack}: created by a request and not declared in git; kept until you run \`windlass prune ${stack}\``
     : `${stack}: removed from git; kept because of prune: false until you run \`windlass prune ${stack}\``;
 
-export const formatPostponedHandover = ({ predecessor: outgoing, successor, resource }: Handover): string =>
+export const formatPostponedHandover = ({
+  predecessor: outgoing,
+  successor,
+  resource,
+}: PlanView['handovers'][number]): string =>
   `left ${outgoing.stack} running: ${successor}, which takes over its ${resource}, was not deployed`;
 
 /** Lists the hook phases before and after a change, in execution order. */

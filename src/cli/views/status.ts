@@ -1,15 +1,15 @@
 // Formats stack status: a table of all stacks, or the details of one.
 
-import type { StackStatus } from '../../app/stacks/status.ts';
+import type { StackStatus } from '../../app/stacks/details.ts';
+import type { StackSummary } from '../../app/stacks/status.ts';
 import { formatSize } from '../../core/size.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
-import type { RunRecord } from '../../core/status/event.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import type { Painter } from '../io.ts';
 import { formatHold } from './plan.ts';
 import { formatTable, oneLine } from './table.ts';
 
-const findCondition = (status: StackStatus, type: ConditionType): Condition | undefined =>
+const findCondition = (status: StackSummary, type: ConditionType): Condition | undefined =>
   status.conditions.find((condition) => condition.type === type);
 
 const READY_COLUMN = 1;
@@ -17,7 +17,7 @@ const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
 export function formatStatuses(
   io: Painter & { readonly width: number },
-  statuses: readonly StackStatus[],
+  statuses: readonly StackSummary[],
   nowMs: number,
 ): string {
   const rows = statuses.map((status) => {
@@ -26,7 +26,7 @@ export function formatStatuses(
       status.name,
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
-      status.applied?.revision.slice(0, 7) ?? '-',
+      status.revision?.slice(0, 7) ?? '-',
       findCondition(status, 'Healthy')?.status ?? '-',
       findCondition(status, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
@@ -42,7 +42,8 @@ export function formatStatuses(
   );
 }
 
-export function formatStatus(io: Painter, status: StackStatus, lastRun: RunRecord | undefined, nowMs: number): string {
+export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
+  const { lastRun } = status;
   const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
   if (status.applied) {
     rows.push(['deployed', `${status.applied.revision.slice(0, 12)}, ${formatAge(nowMs - status.applied.atMs)} ago`]);

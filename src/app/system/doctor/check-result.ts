@@ -1,5 +1,5 @@
 // The result of one installation check.
-import type { Fault } from '../../../core/fault.ts';
+import { asFault, Fault } from '../../../core/fault.ts';
 
 /** A component is reachable, but fails its check. */
 export class CheckFailure extends Error {
@@ -19,6 +19,16 @@ export interface CheckResult {
 }
 
 /** Replaces the help of faults whose usual advice is to run `windlass doctor`. */
-export const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
+const HELP_OVERRIDES: Partial<Record<Fault['code'], string>> = {
   ENGINE_UNREACHABLE: 'check that the Docker engine is running and that you may open its socket',
 };
+
+export const STATE_HELP = 'free up disk space, or choose another directory with --state';
+
+/** `defaultHelp` is used if the error has no help of its own. */
+export function toFailedCheck(check: string, error: unknown, defaultHelp: string): CheckResult {
+  const fault = asFault(error, 'ENGINE_REFUSED');
+  const specificHelp = error instanceof CheckFailure ? error.help : null;
+  const help = specificHelp ?? (error instanceof Fault ? (HELP_OVERRIDES[fault.code] ?? fault.help) : defaultHelp);
+  return { check, ok: false, says: fault.message, help };
+}

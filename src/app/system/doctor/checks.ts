@@ -5,8 +5,14 @@ import { Fault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
-import type { App, ListedArchive } from '../../app.ts';
-import { describeDeniedTip } from '../../trust/denied-tip.ts';
+import type { ListedArchive } from '../../../operations/archive/catalog.ts';
+import type { OperationContext } from '../../../operations/context.ts';
+import type { ArchiveBackend } from '../../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../../ports/archive-store.ts';
+import { findDeniedTip } from '../../trust/denied-tip.ts';
+import { loadTrust } from '../../trust/status.ts';
+import { findController } from '../controller-link.ts';
+import { listLocks } from '../locks.ts';
 import { CheckFailure } from './check-result.ts';
 
 const MIN_FREE_BYTES = 1024 ** 3;
@@ -16,9 +22,6 @@ const MAX_CLOCK_SKEW_MS = 5 * 60_000;
 /** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
 const EARLIEST_VALID_TIME_MS = Date.UTC(2025, 0, 1);
 
-type ArchiveDeps = NonNullable<App['deps']['archives']>;
-type ArchiveStore = ArchiveDeps['store'];
-
 interface StoreTarget {
   readonly name: string;
   readonly store: ArchiveStore;
@@ -26,7 +29,7 @@ interface StoreTarget {
 }
 
 /** Lists the main store, without its fallback to replicas, and then each replica. */
-export function listStores({ deps: { archives } }: App): readonly StoreTarget[] {
+export function listStores({ deps: { archives } }: OperationContext): readonly StoreTarget[] {
   if (!archives) return [];
   const replicas = (archives.replicas ?? []).map(({ name, store }) => ({
     name: `replica ${name}`,
@@ -79,14 +82,14 @@ export const doctorChecks = {
     return free === null ? 'reachable' : `reachable, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async repository(repository: NonNullable<ArchiveDeps['repository']>, signal: AbortSignal): Promise<string> {
+  async repository(repository: NonNullable<ArchiveBackend['repository']>, signal: AbortSignal): Promise<string> {
     const id = await repository.readId(signal);
     return id === null
       ? 'no repository yet; the first backup creates it'
       : `repository ${id.slice(0, 12)} is accessible`;
   },
 
-  async state({ deps }: App): Promise<string> {
+  async state({ deps }: OperationContext): Promise<string> {
     const { stateDir } = deps.settings;
     await access(stateDir, constants.R_OK | constants.W_OK);
     const stats = await statfs(stateDir);
@@ -95,12 +98,12 @@ export const doctorChecks = {
     return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async engine({ deps }: App): Promise<string> {
+  async engine({ deps }: OperationContext): Promise<string> {
     const info = await deps.engine.info();
     return `${info.version} (API ${info.apiVersion}) ${info.name}`;
   },
 
-  async compose({ deps }: App): Promise<string> {
+  async compose({ deps }: OperationContext): Promise<string> {
     const { composeVersion } = await deps.engine.info();
     const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
     const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
@@ -109,7 +112,7 @@ export const doctorChecks = {
     return composeVersion;
   },
 
-  async clock({ deps }: App, tip: string): Promise<string> {
+  async clock({ deps }: OperationContext, tip: string): Promise<string> {
     const now = deps.clock.nowMs();
     const iso = new Date(now).toISOString();
     if (now < EARLIEST_VALID_TIME_MS) throw new CheckFailure(`the system time ${iso} is too far in the past`);
@@ -122,20 +125,18 @@ export const doctorChecks = {
   },
 
   /** Checks that the configured key or token works, without reading any secret. */
-  async vault({ deps: { vault } }: App): Promise<string> {
+  async vault({ deps: { vault } }: OperationContext): Promise<string> {
     if (!vault) return 'not configured';
     await vault.check();
     return 'readable and writable';
   },
 
   /** Checks that signatures can be verified: the key files, anchor, ledger and policy, most disruptive first. */
-  async trust(app: App, tip: string): Promise<string> {
-    const { trust } = app.deps;
+  async trust(ctx: OperationContext, tip: string): Promise<string> {
+    const { trust } = ctx.deps;
     const assertTipAccepted = async (): Promise<void> => {
-      const denied = tip === '' ? null : await app.checkTip();
-      if (denied === null) return;
-      const { why, help } = describeDeniedTip(denied, trust?.deploy ?? 'none');
-      throw new CheckFailure(why, help);
+      const denied = tip === '' ? null : await findDeniedTip(ctx);
+      if (denied) throw new CheckFailure(denied.why, denied.help);
     };
     if (!trust) {
       await assertTipAccepted();
@@ -171,7 +172,7 @@ export const doctorChecks = {
       return 'deploy: none, no anchor: deploys need no signature and requests are disabled';
     }
     if (tip === '') return `deploy: ${deploy}, fleet ${anchor.fleetId}; the source was not fetched`;
-    const { chain, descendsFromGenesis, descendsFromAccepted } = await app.trustStatus().catch((error: unknown) => {
+    const { chain, descendsFromGenesis, descendsFromAccepted } = await loadTrust(ctx).catch((error: unknown) => {
       // USAGE means that the anchor's ref differs from the watched ref.
       if (error instanceof Fault && error.code === 'USAGE')
         throw new CheckFailure(
@@ -201,18 +202,18 @@ export const doctorChecks = {
     return `deploy: ${deploy}, policy version ${effective.version}, ${ledgerStatus}`;
   },
 
-  locks({ deps }: App): string {
-    const held = deps.store.leases().filter((lease) => lease.expiresAtMs > deps.clock.nowMs());
+  locks(ctx: OperationContext): string {
+    const held = listLocks(ctx).filter((lease) => lease.state !== 'expired');
     if (held.length === 0) return 'nothing is locked';
     const names = held.map(
-      (lease) => `${lease.name}${deps.settings.hasEnded(lease.owner) ? ' (its process has exited)' : ''}`,
+      (lease) => `${lease.name}${lease.state === 'owner has ended' ? ' (its process has exited)' : ''}`,
     );
     return `locked: ${names.join(', ')}`;
   },
 
-  controller(app: App): string {
-    const controller = app.controller();
+  controller(ctx: OperationContext): string {
+    const controller = findController(ctx);
     if (!controller) return 'not running on this state directory';
-    return `running for ${formatAge(app.deps.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
+    return `running for ${formatAge(ctx.deps.clock.nowMs() - controller.sinceMs)}: ${controller.owner}`;
   },
 };

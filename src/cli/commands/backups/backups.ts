@@ -1,6 +1,6 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
-import type { ListedArchive } from '../../../app/app.ts';
+import type { ArchiveSummary } from '../../../app/backups/list.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
@@ -24,19 +24,15 @@ export const backup: Command = {
     },
   },
   drains: true,
-  async run({ io, json, flags, args, openApp, forceStop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
     const app = await openApp();
-    const log = (line: string): void => io.log(oneLine(line));
-    if (group !== undefined) {
-      const result = await app.backupGroup(group, forceStop, log);
-      if (json) io.json(result);
-      else io.print(result.archive);
-      return EXIT.done;
-    }
-    const result = await app.backup(stack ?? '', forceStop, log);
+    const result =
+      group === undefined
+        ? await app.backups.create({ stack: stack ?? '' }, call)
+        : await app.backups.createGroup({ group }, call);
     if (json) io.json(result);
     else io.print(result.archive);
     return EXIT.done;
@@ -59,10 +55,11 @@ export const list: Command = {
   async run({ io, json, flags, args, openApp }) {
     const app = await openApp('state');
     const [stack] = args;
-    const archives = await app.openArchives(textFlag(flags, 'store')).list(stack);
-    const replicas = flags['store'] === undefined ? app.replicas() : [];
-    const nowMs = app.deps.clock.nowMs();
-    if (json) io.json(archives.map(({ listed, ...metadata }) => ({ ...listed, ...metadata })));
+    const store = textFlag(flags, 'store');
+    const archives = await app.backups.list({ store, stack });
+    const replicas = store === undefined ? await app.backups.replicas() : [];
+    const nowMs = app.system.nowMs();
+    if (json) io.json(archives);
     else if (archives.length === 0) io.log('no archives found');
     else
       io.print(
@@ -78,27 +75,14 @@ export const list: Command = {
             'VERIFIED',
             ...(replicas.length > 0 ? ['REPLICAS'] : []),
           ],
-          archives.map(({ listed, wasOf, readAtMs, verifiedAtMs, damagedAtMs, durationMs, replicas: replicaNames }) => [
-            listed.id.slice(0, 12),
-            formatOwner(listed, wasOf),
-            listed.kind === 'archive' ? listed.purpose : listed.kind,
-            listed.kind === 'damaged' ? '-' : formatAge(nowMs - listed.madeAtMs),
-            listed.kind === 'archive' ? formatSize(listed.sizeBytes) : '-',
-            durationMs === null ? '-' : formatElapsed(durationMs),
-            damagedAtMs !== null
-              ? `DAMAGED ${formatAge(nowMs - damagedAtMs)} ago`
-              : readAtMs === null
-                ? 'never'
-                : formatAge(nowMs - readAtMs),
-            verifiedAtMs === null ? 'never' : formatAge(nowMs - verifiedAtMs),
-            ...(replicas.length > 0 ? [replicaNames.join(',') || 'none'] : []),
+          archives.map((archive) => [
+            ...formatArchiveRow(archive, nowMs),
+            ...(replicas.length > 0 ? [archive.replicas.join(',') || 'none'] : []),
           ]),
           io.width,
         ),
       );
-    const unreadable = archives.flatMap(({ listed, wasOf }) =>
-      listed.kind === 'damaged' ? [{ ...listed, wasOf }] : [],
-    );
+    const unreadable = archives.filter((archive) => archive.kind === 'damaged');
     for (const { id, why, wasOf } of unreadable)
       io.log(`${id.slice(0, 12)}${wasOf === null ? '' : ` of ${oneLine(wasOf)}`} cannot be read: ${oneLine(why)}`);
     const unattributed = unreadable.filter(({ wasOf }) => wasOf === null).length;
@@ -109,18 +93,31 @@ export const list: Command = {
         io.log(
           `replica ${name} has been failing for ${formatAge(nowMs - failing.sinceMs)}: ${failing.code}: ${oneLine(failing.message)}`,
         );
-    return archives.some(({ listed, damagedAtMs }) => listed.kind === 'damaged' || damagedAtMs !== null)
+    return archives.some(({ kind, damagedAtMs }) => kind === 'damaged' || damagedAtMs !== null)
       ? EXIT.failed
       : EXIT.done;
   },
 };
 
-const formatOwner = (listed: ListedArchive['listed'], lastKnownStack: string | null): string =>
-  listed.kind === 'archive'
-    ? listed.stack
-    : listed.kind === 'group'
-      ? `group ${listed.group}`
-      : (lastKnownStack ?? 'unreadable');
+function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly string[] {
+  const { readAtMs, verifiedAtMs, damagedAtMs, durationMs } = archive;
+  const formatSince = (atMs: number | null): string => (atMs === null ? 'never' : formatAge(nowMs - atMs));
+  return [
+    archive.id.slice(0, 12),
+    formatOwner(archive),
+    archive.kind === 'archive' ? archive.purpose : archive.kind,
+    archive.kind === 'damaged' ? '-' : formatSince(archive.madeAtMs),
+    archive.kind === 'archive' ? formatSize(archive.sizeBytes) : '-',
+    durationMs === null ? '-' : formatElapsed(durationMs),
+    damagedAtMs === null ? formatSince(readAtMs) : `DAMAGED ${formatSince(damagedAtMs)} ago`,
+    formatSince(verifiedAtMs),
+  ];
+}
+
+function formatOwner(archive: ArchiveSummary): string {
+  if (archive.kind === 'archive') return archive.stack;
+  return archive.kind === 'group' ? `group ${archive.group}` : (archive.wasOf ?? 'unreadable');
+}
 
 export const show: Command = {
   path: ['backups', 'show'],
@@ -131,10 +128,11 @@ export const show: Command = {
   arity: [1, 1],
   flags: { store: STORE_FLAG },
   async run({ io, json, flags, args, openApp }) {
-    const archives = (await openApp('state')).openArchives(textFlag(flags, 'store'));
-    const { read, signedBy } = await archives.show(await archives.find(args[0] ?? ''));
+    const app = await openApp('state');
+    const { result, details: read } = await app.backups.show({ store: textFlag(flags, 'store'), id: args[0] ?? '' });
+    const { signedBy } = result;
     if (json) {
-      io.json({ id: read.id, signedBy, manifest: read.manifest });
+      io.json(result);
       return EXIT.done;
     }
     if (read.kind === 'group') {
@@ -184,9 +182,9 @@ export const drill: Command = {
   example: 'windlass backups drill shop',
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, openApp, forceStop }) {
+  async run({ io, json, args, openApp, call }) {
     const app = await openApp();
-    const result = await app.drill(args[0] ?? '', forceStop, (line) => io.log(oneLine(line)));
+    const result = await app.backups.drill({ stack: args[0] ?? '' }, call);
     if (json) io.json(result);
     else io.print(`${result.archive}: verified in ${formatElapsed(result.durationMs)}: ${result.message}`);
     return EXIT.done;

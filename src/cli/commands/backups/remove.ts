@@ -16,15 +16,14 @@ export const prune: Command = {
     const app = await openApp();
     const isConfirmed = flags['yes'] === true;
     const store = textFlag(flags, 'store');
-    const archives = app.openArchives(store);
-    const decisions = await archives.prune(await app.fleet(), args[0], isConfirmed);
+    const { result: decisions, details } = await app.backups.prune({ store, stack: args[0], confirmed: isConfirmed });
     if (json) io.json(decisions);
     else
       for (const decision of decisions)
         io.print(
           `${decision.id.slice(0, 12)}  ${decision.stack}  ${decision.isKept ? 'kept' : isConfirmed ? 'removed' : 'would remove'}: ${decision.why.join(', ')}`,
         );
-    const unreadable = (await archives.list()).flatMap(({ listed }) => (listed.kind === 'damaged' ? [listed] : []));
+    const { unreadable } = details;
     for (const { id, why } of unreadable)
       io.log(
         `cannot prune: archive ${id.slice(0, 12)} is unreadable and may refer to any other archive: ${oneLine(why)}; preview its removal with \`windlass backups remove ${id.slice(0, 12)}${store === undefined ? '' : ` --store ${store}`}\``,
@@ -41,23 +40,26 @@ export const remove: Command = {
   example: 'windlass backups remove 4be1c2d0c7f1 --yes',
   arity: [1, 100],
   flags: { yes: { type: 'boolean', help: 'remove the archives instead of only listing them' }, store: STORE_FLAG },
-  async run({ io, json, flags, args, openApp }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp();
-    const archives = app.openArchives(textFlag(flags, 'store'));
-    const snapshot = await app.fleet();
-    const isConfirmed = flags['yes'] === true;
-    const removals = [];
+    const confirmed = flags['yes'] === true;
+    const removals: unknown[] = [];
     try {
-      for (const idPrefix of args)
-        removals.push(await archives.removeArchive(snapshot, await archives.find(idPrefix), isConfirmed));
+      await app.backups.remove(
+        { store: textFlag(flags, 'store'), ids: args, confirmed },
+        {
+          ...call,
+          onItem(removal) {
+            removals.push(removal);
+            if (json) return;
+            io.print(`${removal.id.slice(0, 12)}  ${confirmed ? 'removed' : 'would remove'}: ${oneLine(removal.what)}`);
+            for (const warning of removal.warnings) io.print(`  ${warning}`);
+          },
+        },
+      );
     } finally {
       // Report the completed removals even if a later one fails.
       if (json) io.json(removals);
-      else
-        for (const { id, what, warnings } of removals) {
-          io.print(`${id.slice(0, 12)}  ${isConfirmed ? 'removed' : 'would remove'}: ${oneLine(what)}`);
-          for (const warning of warnings) io.print(`  ${warning}`);
-        }
     }
     return EXIT.done;
   },

@@ -14,23 +14,16 @@ export const replicate: Command = {
   example: 'windlass backups replicate --to offsite',
   arity: [0, 100],
   flags: { to: { type: 'string', value: 'NAME', help: 'copy only to this replica' } },
-  async run({ io, json, flags, args, openApp, forceStop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
-    const ids = [];
-    for (const idPrefix of args) ids.push(await app.archives.find(idPrefix));
-    const results = await app.replicate({
-      signal: forceStop,
-      note: (line) => io.log(oneLine(line)),
-      ...(ids.length > 0 ? { ids } : {}),
-      ...(textFlag(flags, 'to') === undefined ? {} : { to: textFlag(flags, 'to') as string }),
-    });
-    if (results.length === 0)
+    const { result, details: runs } = await app.backups.replicate({ ids: args, to: textFlag(flags, 'to') }, call);
+    if (runs.length === 0)
       throw new UsageError(
         'no replicas are configured in windlass.yaml\n  help     add one under archives.replicas; see `windlass schema controller`',
       );
-    if (json) io.json(results.map(({ name, done, fault }) => ({ replica: name, ...done, fault })));
+    if (json) io.json(result);
     else
-      for (const { name, done, fault } of results) {
+      for (const { name, done, fault } of runs) {
         if (done)
           io.print(
             `${name}: ${plural(done.archives.length, 'archive')}, ${plural(done.blobs, 'blob')}, ${formatSize(done.sizeBytes)} copied`,
@@ -40,14 +33,14 @@ export const replicate: Command = {
         if (fault && !done?.failures.length)
           io.print(`${name}: failed: ${fault.code}: ${oneLine(fault.message)}\n  help     ${fault.help}`);
       }
-    const [first] = results.flatMap(({ name, done }) => (done?.archives ?? []).map((id) => ({ name, id })));
+    const [first] = runs.flatMap(({ name, done }) => (done?.archives ?? []).map((id) => ({ name, id })));
     if (first) {
-      const { signedBy } = await app.archives.show(first.id);
+      const { signedBy } = (await app.backups.show({ id: first.id })).result;
       io.log(
         `to fetch an archive on another machine: windlass backups fetch ${first.id.slice(0, 12)} --from ${first.name} --trust-key ${signedBy}`,
       );
     }
-    return results.every((result) => result.fault === null) ? EXIT.done : EXIT.failed;
+    return runs.every((run) => run.fault === null) ? EXIT.done : EXIT.failed;
   },
 };
 
@@ -66,14 +59,13 @@ export const fetchArchive: Command = {
       help: 'the signing key, if another controller created the archive',
     },
   },
-  async run({ io, json, flags, args, openApp, forceStop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const from = textFlag(flags, 'from');
     if (from === undefined) throw new UsageError('specify the replica with --from NAME');
     const app = await openApp('state');
-    const id = await app.openArchives(from).find(args[0] ?? '');
-    const result = await app.fetchFromReplica(from, id, textFlag(flags, 'trust-key'), forceStop);
-    if (json) io.json({ id, ...result });
-    else io.print(`${id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
+    const result = await app.backups.fetch({ id: args[0] ?? '', from, trustKey: textFlag(flags, 'trust-key') }, call);
+    if (json) io.json(result);
+    else io.print(`${result.id}: ${plural(result.blobs, 'blob')}, ${formatSize(result.sizeBytes)} copied`);
     return EXIT.done;
   },
 };

@@ -11,15 +11,11 @@ export const exportArchive: Command = {
   usage: 'ID FILE',
   example: 'windlass backups export 4be1c2d0c7f1 shop.bak',
   arity: [2, 2],
-  async run({ io, json, args, openApp, forceStop }) {
-    const { archives } = await openApp('state');
-    const [idPrefix = '', path = ''] = args;
-    const id = await archives.find(idPrefix);
-    const { sizeBytes } = await archives.exportTo(id, path, forceStop);
-    const { signedBy } = await archives.show(id);
-    if (json) io.json({ id, path, sizeBytes, signedBy });
-    else io.print(`${path}: ${formatSize(sizeBytes)}`);
-    io.log(`to import it elsewhere: windlass backups import ${path} --trust-key ${signedBy}`);
+  async run({ io, json, args: [id = '', path = ''], openApp, call }) {
+    const result = await (await openApp('state')).backups.export({ id, path }, call);
+    if (json) io.json(result);
+    else io.print(`${path}: ${formatSize(result.sizeBytes)}`);
+    io.log(`to import it elsewhere: windlass backups import ${path} --trust-key ${result.signedBy}`);
     return EXIT.done;
   },
 };
@@ -38,9 +34,9 @@ export const importArchive: Command = {
       help: 'the signing key of the controller that created the archive; see `backups show`',
     },
   },
-  async run({ io, json, flags, args, openApp, forceStop }) {
-    const { archives } = await openApp('state');
-    const result = await archives.importFrom(args[0] ?? '', textFlag(flags, 'trust-key'), forceStop);
+  async run({ io, json, flags, args, openApp, call }) {
+    const app = await openApp('state');
+    const result = await app.backups.import({ path: args[0] ?? '', trustKey: textFlag(flags, 'trust-key') }, call);
     if (json) io.json(result);
     else io.print(result.id);
     return EXIT.done;

@@ -1,7 +1,6 @@
 // `windlass backups verify`: checks the signatures and digests of archives.
 
-import type { App } from '../../../app/app.ts';
-import { toUnreadableArchive, type UnreadableArchive } from '../../../app/backups/verify.ts';
+import type { ArchiveVerification } from '../../../app/backups/verify.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag } from '../../command.ts';
@@ -17,43 +16,24 @@ export const verify: Command = {
   example: 'windlass backups verify 4be1c2d0c7f1',
   arity: [1, 100],
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, openApp, forceStop }) {
-    const archives = (await openApp('state')).openArchives(textFlag(flags, 'store'));
-    const resolved: { readonly id: string; readonly fault: UnreadableArchive['fault'] | null }[] = [];
-    // Resolve all IDs first, so that a typo is reported before the slow verification starts.
-    for (const idPrefix of args)
-      resolved.push(
-        await archives.find(idPrefix).then(
-          (id) => ({ id, fault: null }),
-          (error: unknown) => {
-            const unreadable = toUnreadableArchive(error, idPrefix, forceStop);
-            if (unreadable.fault.code === 'USAGE') throw error;
-            return unreadable;
-          },
-        ),
-      );
-    const results: (Verification | UnreadableArchive)[] = [];
-    const report = (result: Verification | UnreadableArchive): void => {
+  async run({ io, json, flags, args, openApp, call }) {
+    const app = await openApp('state');
+    const results: ArchiveVerification[] = [];
+    const onItem = (result: ArchiveVerification): void => {
       results.push(result);
       if (!json) for (const line of formatVerification(result)) io.print(line);
     };
     try {
-      for (const { id, fault } of resolved)
-        report(
-          fault !== null
-            ? { id, fault }
-            : await archives.verify(id, forceStop).catch((error: unknown) => toUnreadableArchive(error, id, forceStop)),
-        );
+      await app.backups.verify({ store: textFlag(flags, 'store'), ids: args }, { ...call, onItem });
     } finally {
-      if (json) io.json(results);
+      // A cancelled run reports what it has verified. A usage error prints no result.
+      if (json && (results.length > 0 || call.signal.aborted)) io.json(results);
     }
     return results.every((result) => 'wrong' in result && result.wrong.length === 0) ? EXIT.done : EXIT.failed;
   },
 };
 
-type Verification = Awaited<ReturnType<App['archives']['verify']>>;
-
-function formatVerification(result: Verification | UnreadableArchive): readonly string[] {
+function formatVerification(result: ArchiveVerification): readonly string[] {
   const name = result.id.slice(0, 12);
   if ('fault' in result)
     return [

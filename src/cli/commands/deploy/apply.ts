@@ -1,16 +1,13 @@
 // `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
 import { readFile, stat } from 'node:fs/promises';
-import { hasChanges } from '../../../app/deployments/plan-changes.ts';
-import { skippedStacksToJson } from '../../../app/deployments/plan-result.ts';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
-import type { Fault } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
-import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
+import { type Command, listFlag, UsageError } from '../../command.ts';
+import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPlan, formatPostponedHandover, formatRemoved } from '../../views/plan.ts';
-import { oneLine } from '../../views/table.ts';
 
 const MAX_PLAN_BYTES = 1024 * 1024;
 
@@ -32,90 +29,42 @@ export const command: Command = {
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args, openApp, stop, forceStop }) {
-    const { saved, stacks } = await parseTargets(args, listFlag(flags, 'stack'));
+  async run({ io, json, flags, args, openApp, stop, call }) {
+    const targets = await parseTargets(args, listFlag(flags, 'stack'));
     const app = await openApp();
-    const ndjson = textFlag(flags, 'output') === 'ndjson';
-    const withoutData = flags['without-data'] === true;
-    const planOptions = { withoutData, prune: !flags['no-prune'] };
-    const planned = saved ? await app.revalidatePlan(saved, planOptions) : await app.plan(stacks, planOptions);
-    const view = flags['no-prune'] ? { ...planned, gone: { ...planned.prunePlan, removable: [] } } : planned;
-    // With JSON output, stdout is reserved for the result, so the plan goes to stderr.
-    if (json || ndjson) io.log(formatPlan(io.stderrPainter, view));
-    else io.print(formatPlan(io, view));
-    if (view.rejection) return getPlanExitCode(view);
-    if (hasChanges(view) && !flags['yes']) {
-      if (!io.interactive)
-        throw new UsageError(
-          'cannot ask for confirmation: not running in a terminal\n  help     review the plan above, then pass --yes',
-        );
-      if (!(await io.confirm('Apply this plan?', stop))) {
-        const { DeclinedError } = await import('../../../engine/pipeline.ts');
-        throw new DeclinedError();
-      }
-    }
-    app.updateBlockedStatuses(view);
-    if (view.work.length === 0 && !hasChanges(view)) {
-      await app.acceptWithoutDeploy(view);
-      if (json) io.json({ runs: [], removed: [], failures: {}, leftOut: skippedStacksToJson(view) });
-      return getApplyExitCode(view);
-    }
-
-    const progress = await createProgressObserver(io, flags);
-    const prune = !flags['no-prune'];
-    const log = (line: string): void => io.log(oneLine(line));
-    const result = await app.apply(view, {
-      signal: forceStop,
-      stop,
-      progress,
-      trigger: 'cli',
-      prune,
-      withoutData,
-      note: log,
-    });
-    const failed = [...result.failures].filter(([, fault]) => fault.code !== 'CANCELLED');
-    for (const [name, fault] of failed) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
+    const { result, details } = await app.deployments.apply(
+      { ...targets, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
+      {
+        ...call,
+        progress: await createProgressObserver(io, flags),
+        // With -o, stdout is reserved for JSON, so the plan goes to stderr.
+        onPreview: (plan) =>
+          flags['output'] ? io.log(formatPlan(io.stderrPainter, plan)) : io.print(formatPlan(io, plan)),
+        confirm: () =>
+          requireConfirmation({ io, flags, stop }, 'Apply this plan?', 'review the plan above, then pass --yes'),
+      },
+    );
+    const { view, summary } = details;
+    if (result === null) return getPlanExitCode(view);
+    if (json) io.json(result);
+    if (summary === null) return getApplyExitCode(view);
+    const { deployed, failed, cancelled, notStarted, notUninstalled } = summary;
+    for (const [stack, fault] of failed) io.log(formatFault(io.stderrPainter, fault, { stack }));
     for (const run of result.removed) io.log(formatRemoved(run));
-    for (const handover of result.kept) io.log(formatPostponedHandover(handover));
-    const runs = result.outcome?.runs ?? [];
-    const deployed = runs.filter((run) => run.outcome === 'succeeded').length;
-    const notStarted = result.outcome?.notStarted ?? [];
-    const isCancelled = ([name, { code }]: [string, Fault]) => code === 'CANCELLED' && !notStarted.includes(name);
-    const cancelled = [...result.failures].filter(isCancelled).length;
-    const toUninstall = view.prunePlan.guard === null && prune ? view.prunePlan.removable : [];
-    const notUninstalled = toUninstall.filter(
-      ({ stack }) =>
-        !result.failures.has(stack) &&
-        !result.removed.some((run) => run.stack === stack) &&
-        !result.kept.some(({ predecessor: outgoing }) => outgoing.stack === stack),
-    ).length;
-    if (json)
-      io.json({
-        runs,
-        removed: result.removed,
-        kept: result.kept.map(({ predecessor: outgoing, successor, resource }) => ({
-          stack: outgoing.stack,
-          until: successor,
-          takes: resource,
-        })),
-        failures: Object.fromEntries(
-          [...result.failures].map(([name, { code, message, data }]) => [name, { code, message, data }]),
-        ),
-        leftOut: skippedStacksToJson(view),
-      });
+    for (const handover of summary.postponed) io.log(formatPostponedHandover(handover));
     io.log(
       [
         `${deployed} deployed`,
         ...(result.removed.length > 0 ? [`${result.removed.length} uninstalled`] : []),
-        ...(failed.length > 0 ? [`${failed.length} failed`] : []),
+        ...(failed.size > 0 ? [`${failed.size} failed`] : []),
         ...(cancelled > 0 ? [`${cancelled} cancelled`] : []),
-        ...(notStarted.length > 0 ? [`${plural(notStarted.length, 'stack')} not started`] : []),
+        ...(notStarted > 0 ? [`${plural(notStarted, 'stack')} not started`] : []),
         ...(notUninstalled > 0 ? [`${plural(notUninstalled, 'stack')} not uninstalled`] : []),
       ].join(', '),
     );
     const [first] = failed;
     if (first) return toExitCode(first[1]);
-    if (cancelled + notStarted.length + notUninstalled > 0) return EXIT.failed;
+    if (cancelled + notStarted + notUninstalled > 0) return EXIT.failed;
     return getApplyExitCode(view);
   },
 };

@@ -16,26 +16,21 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass diff shop',
   arity: [1, 1],
-  async run({ io, json, args, openApp }) {
-    const app = await openApp('state');
-    const result = await app.diff(args[0] ?? '');
-    if (result.kind === 'invalid') {
-      if (json) io.json({ stack: result.name, diagnostics: result.diagnostics });
-      for (const diagnostic of sortDiagnosticsByPosition(result.diagnostics))
+  async run({ io, json, args: [stack = ''], openApp }) {
+    const { result, details } = await (await openApp('state')).deployments.diff({ stack });
+    const { evaluation } = details;
+    if (json && result) io.json(result);
+    if (evaluation.kind === 'invalid') {
+      for (const diagnostic of sortDiagnosticsByPosition(evaluation.diagnostics))
         io.log(formatDiagnostic(io.stderrPainter, diagnostic));
       return EXIT.usage;
     }
-    const diff = result.kind === 'judged' ? result.diff : result.evaluated?.diff;
-    if (diff) {
-      if (json) io.json(diff);
-      else io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
+    const diff = evaluation.kind === 'refused' ? evaluation.evaluated?.diff : evaluation.diff;
+    if (diff && !json) io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
+    if (evaluation.kind === 'refused') {
+      io.log(formatFault(io.stderrPainter, evaluation.fault, { stack }));
+      return toExitCode(evaluation.fault);
     }
-    const evaluated = result.kind === 'refused' ? result.evaluated : result;
-    if (evaluated && !json) for (const line of formatMountedFiles(io, await app.diffFiles(evaluated))) io.print(line);
-    if (result.kind === 'refused') {
-      io.log(formatFault(io.stderrPainter, result.fault, { stack: result.name }));
-      return toExitCode(result.fault);
-    }
-    return result.diff.changes.length > 0 ? EXIT.changes : EXIT.done;
+    return evaluation.diff.changes.length > 0 ? EXIT.changes : EXIT.done;
   },
 };

@@ -1,7 +1,5 @@
 // `windlass plan`: shows what `apply` would change, without changing anything.
 import { writeFile } from 'node:fs/promises';
-import { hasChanges } from '../../../app/deployments/plan-changes.ts';
-import { planToJson } from '../../../app/deployments/plan-result.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT, getPlanExitCode } from '../../exit-codes.ts';
 import { formatPlan } from '../../views/plan.ts';
@@ -22,23 +20,21 @@ export const command: Command = {
   },
   async run({ io, json, flags, args, openApp }) {
     const app = await openApp();
-    const view = await app.plan(args);
-    if (json) io.json(planToJson(view));
+    const { result, details } = await app.deployments.plan({ stacks: args, steps: flags['steps'] === true });
+    const { view, saved, steps, hasWork } = details;
+    if (json) io.json(result);
     else io.print(formatPlan(io, view));
-    if (flags['steps'] && view.work.length > 0) {
-      const steps = `\n${await app.previewSteps(view)}`;
-      if (json) io.log(steps);
-      else io.print(steps);
+    if (steps !== null) {
+      if (json) io.log(`\n${steps}`);
+      else io.print(`\n${steps}`);
     }
     const out = textFlag(flags, 'out');
     if (out !== undefined) {
-      await writeFile(out, `${JSON.stringify(app.savePlan(view, args), null, 2)}\n`, { mode: 0o600 });
+      await writeFile(out, `${JSON.stringify(saved, null, 2)}\n`, { mode: 0o600 });
       io.log(`saved to ${out}; apply it with \`windlass apply ${out}\``);
     }
     const exitCode = getPlanExitCode(view);
     if (exitCode !== EXIT.done) return exitCode;
-    // Finishing or recording a deploy counts as work: it waits for stability, writes files and may run hooks.
-    const hasWork = view.work.length > 0 || hasChanges(view);
     return flags['detailed-exitcode'] && hasWork ? EXIT.changes : EXIT.done;
   },
 };

@@ -14,33 +14,23 @@ export const command: Command = {
   arity: [0, 100],
   drains: true,
   flags: { confirm: { type: 'string', value: 'DIGEST', help: 'the digest that `windlass prune` printed' } },
-  async run({ io, json, flags, args, openApp, stop, forceStop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const app = await openApp('state');
     const confirm = textFlag(flags, 'confirm');
     if (confirm !== undefined) {
-      const { removed, failures } = await app.prune(confirm, stop, forceStop, args);
-      if (json)
-        io.json({
-          removed,
-          failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })),
-        });
+      const { result, details: failures } = await app.deployments.prune({ stacks: args, digest: confirm }, call);
+      const { removed } = result;
+      if (json) io.json(result);
       else for (const run of removed) io.print(formatRemoved(run));
       for (const [stack, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack }));
       if (removed.length + failures.size === 0) io.log('nothing to prune');
       const [first] = failures.values();
       return first ? toExitCode(first) : EXIT.done;
     }
-    const { prunePlan, byRequest, lostHooks, orphans, blocker } = await app.previewPrune(args);
+    const { result, details } = await app.deployments.previewPrune({ stacks: args });
+    const { prunePlan, byRequest, lostHooks, orphans, blocker } = details;
     if (json) {
-      io.json({
-        removable: prunePlan.removable.map((candidate) => candidate.stack),
-        kept: prunePlan.kept.map((candidate) => candidate.stack),
-        byRequest,
-        guard: blocker?.message ?? prunePlan.guard,
-        digest: prunePlan.digest,
-        lostHooks: Object.fromEntries(lostHooks),
-        orphans,
-      });
+      io.json(result);
       return EXIT.done;
     }
     for (const candidate of prunePlan.removable)

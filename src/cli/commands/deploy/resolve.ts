@@ -15,14 +15,15 @@ export const command: Command = {
       help: "the version to use; the service's version is saved either way",
     },
   },
-  async run({ io, json, flags, args, openApp, stop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const [stack = '', ...paths] = args;
     const side = flags['keep'];
     if (side !== 'service' && side !== 'git')
       throw new UsageError('choose a version with --keep service or --keep git');
     const app = await openApp('state');
-    const files = await app.resolveFiles(stack, { side, paths, signal: stop });
-    if (json) io.json({ stack, files });
+    const result = await app.deployments.resolveFiles({ stack, side, paths }, call);
+    const { files } = result;
+    if (json) io.json(result);
     else
       for (const { path, copy } of files)
         io.print(
@@ -31,7 +32,9 @@ export const command: Command = {
     if (files.length === 0) io.log(`${stack} has no file conflicts`);
     else
       io.log(
-        app.controller() ? `the controller reconciles ${stack} next` : `run \`windlass apply ${stack}\` to deploy`,
+        (await app.system.controller())
+          ? `the controller reconciles ${stack} next`
+          : `run \`windlass apply ${stack}\` to deploy`,
       );
     return 0;
   },

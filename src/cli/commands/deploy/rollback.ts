@@ -1,6 +1,7 @@
 // `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
 import { formatStackDiff } from '../../../core/plan/format.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
+import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
@@ -21,59 +22,47 @@ export const command: Command = {
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args, openApp, stop, forceStop }) {
+  async run({ io, json, flags, args, openApp, stop, call }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
       throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
     const app = await openApp('state');
-    const { from, isUndeployed, snapshot, evaluation, hooks } = await app.previewRollback(stack, target);
-    const { commit, subject } = snapshot.revision;
-    const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
-    io.log(
-      `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
+    const { result, details } = await app.deployments.rollback(
+      { stack, to: target },
+      {
+        ...call,
+        progress: await createProgressObserver(io, flags),
+        confirm: () =>
+          requireConfirmation({ io, flags, stop }, `Roll back ${stack}?`, 'review the preview above, then pass --yes'),
+        onPreview({ from, isUndeployed, snapshot, evaluation, hooks }) {
+          const { commit, subject } = snapshot.revision;
+          const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
+          io.log(
+            `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
+          );
+          io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
+          if (evaluation.kind === 'judged')
+            io.log(
+              [
+                ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
+                ...formatPhases(io.stderrPainter, hooks),
+              ].join('\n'),
+            );
+        },
+      },
     );
-    io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
-    if (evaluation.kind === 'refused') throw evaluation.fault;
-    if (evaluation.kind === 'judged')
-      io.log(
-        [
-          ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
-          ...formatPhases(io.stderrPainter, hooks),
-        ].join('\n'),
-      );
-    if (!flags['yes']) {
-      if (!io.interactive)
-        throw new UsageError(
-          'cannot ask for confirmation: not running in a terminal\n  help     review the preview above, then pass --yes',
-        );
-      if (!(await io.confirm(`Roll back ${stack}?`, stop))) {
-        const { DeclinedError } = await import('../../../engine/pipeline.ts');
-        throw new DeclinedError();
-      }
-    }
-    await app.rollback(stack, commit);
+    if (json) io.json(result);
+    const commit = result.to;
     const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\``;
-    if (await app.notifyController(stack)) {
-      if (json) io.json({ stack, to: commit, by: 'controller' });
+    if (details === null) {
       io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
       return EXIT.done;
     }
-    const view = await app.plan([stack]);
-    const progress = await createProgressObserver(io, flags);
-    const { outcome, failures } = await app.apply(view, {
-      signal: forceStop,
-      stop,
-      progress,
-      trigger: 'rollback',
-      prune: false,
-      note: (line) => io.log(oneLine(line)),
-    });
+    const { failures, hold } = details;
     for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
-    if (json) io.json({ stack, to: commit, by: 'this process', runs: outcome?.runs ?? [] });
     const [first] = failures.values();
     if (first) return toExitCode(first);
-    const hold = view.held.get(stack);
     io.log(
       hold
         ? `${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``

@@ -1,16 +1,8 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
 
-import {
-  findBaseWithRequest,
-  PASSING_STATES,
-  type RequestRow,
-  toRequestRow,
-} from '../../../app/clone/check-pull-request.ts';
-import { planToJson } from '../../../app/deployments/plan-result.ts';
 import { plural } from '../../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
-import { parseRequestPath } from '../../../core/trust/request/request-file.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
@@ -40,38 +32,20 @@ export const command: Command = {
         'cannot check signatures and ancestry: this clone is shallow\n  help     git fetch --unshallow',
       );
     const app = await openApp('scratch');
-    const { snapshot, diagnostics } = await app.validateDeclarations();
-    const view = context.flags['plan'] === true ? await app.plan() : null;
+    const { result, details } = await app.stacks.check(
+      { plan: flags['plan'] === true },
+      { ...context.call, localClone, openClone: () => openCloneService(context) },
+    );
+    const { diagnostics, requests: rows, trust } = result;
+    const { view } = details;
     const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
-    const ids = snapshot.listing.entries.flatMap(({ path }) => parseRequestPath(path) ?? []);
-    const rows: RequestRow[] = [];
-    const trust = (await localClone?.listTrustChanges()) ?? [];
-    const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));
-    // Requests are not evaluated against a policy or anchor that was changed without the required signatures.
-    if (ids.length > 0 && !isTrustRefused) {
-      const service = await openCloneService(context);
-      const authority = await service.readAuthority();
-      for (const id of ids) {
-        const evaluation = await service.evaluate(authority, id);
-        if (evaluation)
-          rows.push(toRequestRow(id, evaluation, await findBaseWithRequest(service, trust, id, evaluation.bytes)));
-      }
-    }
-    if (json)
-      io.json({
-        commit: snapshot.revision.commit,
-        stacks: snapshot.fleet.stacks.size,
-        diagnostics,
-        requests: rows,
-        trust,
-        ...(view ? { plan: planToJson(view) } : {}),
-      });
+    if (json) io.json(result);
     else {
       for (const diagnostic of sortDiagnosticsByPosition(diagnostics))
         io.log(`${formatDiagnostic(io.stderrPainter, diagnostic)}\n`);
       if (view) io.print(`\`\`\`\n${formatPlan(io, view)}\n\`\`\`\n`);
       io.print(
-        `${plural(snapshot.fleet.stacks.size, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
+        `${plural(result.stacks, 'stack')}, ${plural(errors.length, 'error')}; ${plural(rows.length, 'request')}`,
       );
       for (const { name, commit, changes } of trust) {
         if (changes.length > 0) io.print(`trust/ against ${name} (${commit.slice(0, 12)}):`);
@@ -80,7 +54,7 @@ export const command: Command = {
           if (isRefused) io.print(`  refused: ${help}`);
         }
       }
-      if (ids.length > 0 && isTrustRefused) io.print('requests are not evaluated until the errors in trust/ are fixed');
+      if (details.skippedRequests) io.print('requests are not evaluated until the errors in trust/ are fixed');
       for (const row of rows) {
         const suffix = row.on === null ? '' : ` (already on ${row.on})`;
         io.print(
@@ -94,7 +68,6 @@ export const command: Command = {
       }
     }
     if (errors.length > 0) return EXIT.usage;
-    if (isTrustRefused) return EXIT.refused;
-    return rows.every((row) => row.on !== null || PASSING_STATES.has(row.state)) ? EXIT.done : EXIT.refused;
+    return details.isAuthorised ? EXIT.done : EXIT.refused;
   },
 };

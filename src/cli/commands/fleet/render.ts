@@ -11,9 +11,9 @@ export const command: Command = {
   example: 'windlass render shop -o json',
   arity: [1, 1],
   async run({ io, json, args, openApp }) {
-    const model = await (await openApp('state')).render(args[0] ?? '', (diagnostic) =>
-      io.log(formatDiagnostic(io.stderrPainter, diagnostic)),
-    );
+    const app = await openApp('state');
+    const { result: model, details: diagnostics } = await app.stacks.render({ stack: args[0] ?? '' });
+    for (const diagnostic of diagnostics) io.log(formatDiagnostic(io.stderrPainter, diagnostic));
     if (json) io.json(model);
     else {
       const { stringify } = await import('yaml');

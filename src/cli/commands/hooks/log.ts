@@ -1,6 +1,5 @@
 // `windlass hooks log`: prints the stored output of a hook phase's last run.
 
-import { Fault } from '../../../core/fault.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { oneLine } from '../../views/table.ts';
@@ -17,14 +16,7 @@ export const log: Command = {
     const [stack = '', phaseName = '', action] = args;
     const phase = parseHookPhase(phaseName);
     const app = await openApp('state');
-    const logs = app.hookLogs(stack, phase);
-    // An unknown stack name must be an error, not an empty log.
-    if (logs.length === 0) await app.getStackStatus(stack);
-    const selected = action === undefined ? logs : logs.filter((entry) => entry.id === action);
-    if (action !== undefined && selected.length === 0)
-      throw new Fault('NOT_FOUND', `the last run of ${phase} for ${stack} has no action ${action}`, {
-        data: { known: logs.map((entry) => entry.id) },
-      });
+    const selected = await app.hooks.logs({ stack, phase, action });
     if (json) io.json(selected);
     else if (selected.length === 0) io.log(`${phase} of ${stack} has not run`);
     else if (action !== undefined) io.print(selected[0]?.text ?? '');

@@ -1,18 +1,15 @@
 // `windlass hooks run` and `windlass stack test`: manually run a hook phase of a deployed stack.
-import type { HookPhase } from '../../../core/hook/phase.ts';
+
+import type { HookPhase } from '../../../core/spec/kinds/hooks.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { oneLine } from '../../views/table.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
-async function runPhase(
-  { io, json, openApp, forceStop }: CommandContext,
-  stack: string,
-  phase: HookPhase,
-): Promise<number> {
+async function runPhase({ io, json, openApp, call }: CommandContext, stack: string, phase: HookPhase): Promise<number> {
   const app = await openApp();
-  const record = await app.runHooks(stack, phase, forceStop, (line) => io.log(oneLine(line)));
+  const record = await app.hooks.run({ stack, phase }, call);
   if (json) io.json(record);
   else if (record === null) io.log(`${stack} has no ${phase} hooks`);
   else {

@@ -1,6 +1,5 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 
-import { describeDeniedTip } from '../../../app/trust/denied-tip.ts';
 import { type Command, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
@@ -22,20 +21,17 @@ export const command: Command = {
     const [id] = args;
     if (flags['receipt'] === true) {
       if (id === undefined) throw new UsageError('--receipt requires a request ID');
-      io.json((await openApp('state')).receipt(id));
+      io.json(await (await openApp('state')).requests.receipt({ id }));
       return EXIT.done;
     }
     const app = await openApp();
-    const requests = await app.requests(id);
+    const requests = await app.requests.list({ id });
     if (id !== undefined && requests.length === 0) {
       io.log(`request ${id} not found`);
       return EXIT.usage;
     }
-    const denied = requests.length === 0 ? null : await app.checkTip();
-    if (denied !== null) {
-      const { why, help } = describeDeniedTip(denied, app.deps.trust?.deploy ?? 'none');
-      io.log(`${io.stderrPainter.paint('red', why)}\n  help     ${help}`);
-    }
+    const denied = requests.length === 0 ? null : await app.trust.checkTip();
+    if (denied) io.log(`${io.stderrPainter.paint('red', denied.why)}\n  help     ${denied.help}`);
     if (json) io.json(id === undefined ? requests : requests[0]);
     else if (requests.length === 0) io.log('no requests found');
     else if (id === undefined) io.print(formatRequestTable(requests, io.width));

@@ -10,22 +10,13 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
   example: `windlass stack ${action} shop`,
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, openApp, forceStop }) {
+  async run({ io, json, args, openApp, call }) {
     const stack = args[0] ?? '';
-    const { containers, unhooked: skippedHooksReason } = await (await openApp('state')).runLifecycleAction(
-      stack,
-      action,
-      forceStop,
-    );
-    if (json)
-      io.json({
-        stack,
-        act: action,
-        containers,
-        ...(skippedHooksReason === null ? {} : { unhooked: skippedHooksReason }),
-      });
+    const result = await (await openApp('state')).stacks.changeRunState({ stack, action }, call);
+    const { containers, unhooked: skippedHooksReason } = result;
+    if (json) io.json(result);
     else for (const name of containers) io.print(name);
-    if (skippedHooksReason !== null)
+    if (skippedHooksReason !== undefined)
       io.log(
         `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
       );
@@ -48,7 +39,7 @@ export const scale: Command = {
   example: 'windlass stack scale shop web=3',
   arity: [2, 100],
   drains: true,
-  async run({ io, json, args, openApp, forceStop }) {
+  async run({ io, json, args, openApp, call }) {
     const [stack = '', ...pairs] = args;
     const replicas = new Map<string, number>();
     for (const pair of pairs) {
@@ -57,9 +48,10 @@ export const scale: Command = {
         throw new UsageError(`expected SERVICE=N with N at most ${MAX_REPLICAS}, such as web=3, not ${pair}`);
       replicas.set(service, Number(count));
     }
-    const scaled = await (await openApp('state')).scale(stack, replicas, forceStop);
-    if (json) io.json({ stack, scaled });
-    else for (const change of scaled) io.print(`${change.service}: ${change.before} → ${change.after}`);
+    const app = await openApp('state');
+    const result = await app.stacks.scale({ stack, replicas: Object.fromEntries(replicas) }, call);
+    if (json) io.json(result);
+    else for (const change of result.scaled) io.print(`${change.service}: ${change.before} → ${change.after}`);
     return 0;
   },
 };

@@ -11,10 +11,9 @@ export const command: Command = {
   async run({ io, json, args, openApp }) {
     const app = await openApp('state');
     const stack = args[0] ?? '';
-    await app.getStackStatus(stack);
-    const lifted = app.liftHolds(stack);
-    await app.notifyController(stack);
-    if (json) io.json({ stack, lifted });
+    const result = await app.stacks.resume({ stack });
+    const { lifted } = result;
+    if (json) io.json(result);
     io.log(
       lifted.length > 0
         ? `${stack} is no longer ${lifted.map((hold) => hold.kind).join(', ')}`

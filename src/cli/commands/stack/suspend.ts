@@ -8,7 +8,7 @@ export const command: Command = {
   path: ['suspend'],
   summary: 'pause deploys and drift repair for a stack',
   usage: 'STACK',
-  example: 'windlass suspend shop --reason "moving house" --until 2h',
+  example: 'windlass suspend shop --reason "maintenance" --until 2h',
   arity: [1, 1],
   flags: {
     reason: { type: 'string', value: 'TEXT', help: "the reason, shown in the stack's status" },
@@ -24,13 +24,11 @@ export const command: Command = {
       throw new UsageError(`--reason takes at most ${MAX_REASON_LENGTH} characters`);
     const app = await openApp('state');
     const stack = args[0] ?? '';
-    const untilMs = parseUntil(textFlag(flags, 'until'), app.deps.clock.nowMs());
-    await app.getStackStatus(stack);
-    app.hold(stack, { kind: 'suspended', reason, untilMs });
-    await app.notifyController(stack);
-    if (json) io.json({ stack, reason, untilMs });
+    const untilMs = parseUntil(textFlag(flags, 'until'), app.system.nowMs());
+    const { result, details } = await app.stacks.suspend({ stack, reason, untilMs });
+    if (json) io.json(result);
     io.log(`${stack} is suspended${untilMs > 0 ? ` until ${new Date(untilMs).toISOString()}` : ''}`);
-    const activeRun = app.findActiveRun(stack);
+    const { activeRun } = details;
     if (activeRun)
       io.log(
         `  a ${activeRun.operation} is in progress. If it is still in its pre hooks, it stops after the current action, restores scaled services and changes nothing. Otherwise it runs to completion.`,

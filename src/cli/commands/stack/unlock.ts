@@ -14,17 +14,12 @@ export const command: Command = {
     if (stack === undefined && flags['force']) throw new UsageError('--force requires a stack name');
     const app = await openApp('state');
     if (stack !== undefined) {
-      const unlocked = app.unlock(stack, flags['force'] === true);
-      if (json) io.json({ stack, unlocked });
-      io.log(unlocked ? `${stack} is unlocked` : `${stack} was not locked`);
+      const result = await app.system.unlock({ stack, force: flags['force'] === true });
+      if (json) io.json(result);
+      io.log(result.unlocked ? `${stack} is unlocked` : `${stack} was not locked`);
       return 0;
     }
-    const { store, clock, settings } = app.deps;
-    const leases = store.leases().map((lease) => ({
-      ...lease,
-      state:
-        lease.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(lease.owner) ? 'owner has ended' : 'held',
-    }));
+    const leases = await app.system.locks();
     if (json) io.json(leases);
     else if (leases.length === 0) io.log('nothing is locked');
     else

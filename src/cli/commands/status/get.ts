@@ -1,5 +1,6 @@
 // `windlass get`: shows the conditions of all stacks, or the details of one.
 import type { Command } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
 import { formatStatus, formatStatuses } from '../../views/status.ts';
 
 export const command: Command = {
@@ -9,29 +10,20 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
-  async run({ io, json, args, openApp }) {
+  async run({ io, json, args: [stack], openApp }) {
     const app = await openApp('state');
-    const now = app.deps.clock.nowMs();
-    if (args[0] === undefined) {
-      const statuses = app.status();
-      if (json)
-        io.json(
-          statuses.map(({ name, conditions, applied, holds }) => ({
-            name,
-            conditions,
-            holds,
-            revision: applied?.revision ?? null,
-          })),
-        );
-      else if (statuses.length > 0) io.print(formatStatuses(io, statuses, now));
+    if (stack === undefined) {
+      const stacks = await app.stacks.list();
+      if (json) io.json(stacks);
+      else if (stacks.length > 0) io.print(formatStatuses(io, stacks, app.system.nowMs()));
       else io.log('no stacks yet; run `windlass apply` or `windlass run`');
     } else {
-      const status = await app.getStackStatus(args[0]);
-      const [lastRun] = app.history(status.name, 1);
-      if (json) io.json({ ...status, lastRun: lastRun ?? null });
-      else io.print(formatStatus(io, status, lastRun, now));
+      const status = await app.stacks.get({ stack });
+      if (json) io.json(status);
+      else io.print(formatStatus(io, status, app.system.nowMs()));
     }
-    if (!app.controller()) io.log('no controller is running on this state directory; showing the last recorded status');
-    return 0;
+    if (!(await app.system.controller()))
+      io.log('no controller is running on this state directory; showing the last recorded status');
+    return EXIT.done;
   },
 };

@@ -17,9 +17,7 @@ export const command: Command = {
   async run({ io, json, flags, args, openApp }) {
     const limit = countFlag(flags, 'limit', 20);
     const app = await openApp('state');
-    const runs = app.history(args[0], limit);
-    // An unknown stack name must be an error, not an empty history.
-    if (runs.length === 0 && args[0] !== undefined) await app.getStackStatus(args[0]);
+    const runs = await app.stacks.history({ stack: args[0], limit });
     if (json) io.json(runs);
     else if (runs.length === 0) io.log('no runs yet');
     else

@@ -1,5 +1,6 @@
 // `windlass logs`: prints the logs of a stack's containers, with secrets redacted.
 import { type Command, countFlag } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
 
 export const command: Command = {
   path: ['logs'],
@@ -12,12 +13,13 @@ export const command: Command = {
     tail: { type: 'string', value: '50', help: 'number of lines to show per container' },
     follow: { type: 'boolean', short: 'f', help: 'keep printing new lines' },
   },
-  async run({ io, json, flags, args, openApp, stop }) {
-    const options = { tail: countFlag(flags, 'tail', 50), follow: flags['follow'] === true, signal: stop };
+  async run({ io, json, flags, args: [stack = '', service], openApp, call }) {
+    const input = { stack, service, tail: countFlag(flags, 'tail', 50), follow: flags['follow'] === true };
     const app = await openApp('state');
-    await app.logs(args[0] ?? '', args[1], options, (container, line) =>
-      json ? io.jsonLine({ container, line }) : io.print(`${io.paint('cyan', container)} | ${line}`),
-    );
-    return 0;
+    await app.stacks.logs(input, {
+      ...call,
+      onItem: (item) => (json ? io.jsonLine(item) : io.print(`${io.paint('cyan', item.container)} | ${item.line}`)),
+    });
+    return EXIT.done;
   },
 };

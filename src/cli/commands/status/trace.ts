@@ -9,7 +9,7 @@ export const command: Command = {
   example: 'windlass trace shop-web-1',
   arity: [1, 1],
   async run({ io, json, args, openApp }) {
-    const traced = await (await openApp('state')).trace(args[0] ?? '');
+    const traced = await (await openApp('state')).stacks.trace({ subject: args[0] ?? '' });
     if (json) io.json(traced);
     else
       io.print(

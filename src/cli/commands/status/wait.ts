@@ -3,7 +3,6 @@ import { CONDITION_TYPES } from '../../../core/status/condition.ts';
 import { type Command, durationFlag, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatStatus } from '../../views/status.ts';
-import { oneLine } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['wait'],
@@ -21,7 +20,7 @@ export const command: Command = {
       help: 'require the condition at this commit; `head` is the latest commit',
     },
   },
-  async run({ io, json, flags, args, openApp, stop }) {
+  async run({ io, json, flags, args, openApp, call }) {
     const input = textFlag(flags, 'for') ?? 'Ready';
     const type = CONDITION_TYPES.find((candidate) => candidate.toLowerCase() === input.toLowerCase());
     if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${input}`);
@@ -31,20 +30,16 @@ export const command: Command = {
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
     const stack = args[0] ?? '';
     const app = await openApp('state');
-    // Fail now on an unknown stack instead of waiting for the timeout.
-    await app.getStackStatus(stack);
-    if (!app.controller()) io.log('no controller is running on this state directory yet');
-    const revision = revisionFlag === 'head' ? (await app.fleet()).revision.commit : (revisionFlag ?? null);
-    const condition = await app.wait(stack, type, timeoutMs, revision, stop, (line) => io.log(oneLine(line)));
+    const condition = await app.stacks.wait({ stack, type, timeoutMs, revision: revisionFlag ?? null }, call);
     if (condition) {
       if (json) io.json(condition);
       else io.print(`${stack}: ${type} ${condition.reason}`);
       return EXIT.done;
     }
-    const status = await app.getStackStatus(stack);
+    const status = await app.stacks.get({ stack });
     if (json) io.json(status.conditions.find((candidate) => candidate.type === type) ?? null);
     io.log(`${stack} is not ${type}`);
-    io.log(formatStatus(io.stderrPainter, status, app.history(stack, 1)[0], app.deps.clock.nowMs()));
+    io.log(formatStatus(io.stderrPainter, status, app.system.nowMs()));
     return EXIT.failed;
   },
 };

@@ -12,9 +12,9 @@ export const accept: Command = {
   async run({ io, json, args, openApp }) {
     const prefix = args[0] ?? '';
     if (!/^[0-9a-f]{12,40}$/.test(prefix)) throw new UsageError('TIP must be a commit ID of at least 12 hex digits');
-    const tip = await (await openApp('state')).accept(prefix);
-    if (json) io.json({ accepted: tip });
-    io.log(`${tip.slice(0, 12)} is accepted`);
+    const result = await (await openApp('state')).trust.accept({ tip: prefix });
+    if (json) io.json(result);
+    io.log(`${result.accepted.slice(0, 12)} is accepted`);
     return 0;
   },
 };

@@ -12,21 +12,10 @@ export const status: Command = {
   arity: [0, 0],
   async run({ io, json, openApp }) {
     const app = await openApp();
-    const { anchor, chain, ledger, tip, requests } = await app.trustStatus();
-    const { revoked, ...anchorFields } = anchor;
-    const { effective, drift } = chain;
+    const result = await app.trust.status();
+    const { anchor, policy: effective, drift } = result;
     if (json) {
-      io.json({
-        anchor: anchorFields,
-        deploy: app.deps.trust?.deploy ?? 'none',
-        tip,
-        acceptedTip: ledger.acceptedTip(),
-        policy: effective && { version: effective.version, sha256: effective.sha256, admins: effective.policy.admins },
-        drift,
-        revocationList: revoked === null ? 'unreadable' : `${revoked.length} bytes`,
-        requests: requests.length,
-        claims: ledger.claims().map(({ id, claimedAtMs }) => ({ id, claimedAtMs })),
-      });
+      io.json(result);
       return effective ? EXIT.done : EXIT.refused;
     }
     io.print(
@@ -35,12 +24,14 @@ export const status: Command = {
         `environment  ${anchor.environment}`,
         `ref          ${anchor.ref}`,
         `genesis      ${anchor.genesis}`,
-        `deploys      trust.deploy: ${app.deps.trust?.deploy ?? 'none'}`,
-        `accepted     ${ledger.acceptedTip() ?? 'no commit yet'}`,
+        `deploys      trust.deploy: ${result.deploy}`,
+        `accepted     ${result.acceptedTip ?? 'no commit yet'}`,
         effective
-          ? `policy       version ${effective.version}, sha256:${effective.sha256}\nadmins       ${effective.policy.admins.threshold} of ${effective.policy.admins.members.join(', ')}`
+          ? `policy       version ${effective.version}, sha256:${effective.sha256}\nadmins       ${effective.admins.threshold} of ${effective.admins.members.join(', ')}`
           : 'policy       none in effect: nothing is authorised',
-        ...(revoked === null ? ['revoked      the revocation list cannot be read, so every signature is refused'] : []),
+        ...(result.revocationList === 'unreadable'
+          ? ['revoked      the revocation list cannot be read, so every signature is refused']
+          : []),
         ...(drift
           ? [
               `drift        version ${drift.version}: ${drift.reason}${drift.detail ? `: ${drift.detail}` : ''}`,
@@ -52,7 +43,7 @@ export const status: Command = {
               `             ${getTrustHelp(drift.reason)}`,
             ]
           : []),
-        `requests     ${requests.length} in git, ${ledger.claims().length} claimed in total`,
+        `requests     ${result.requests} in git, ${result.claims.length} claimed in total`,
       ].join('\n'),
     );
     return effective ? EXIT.done : EXIT.refused;

@@ -39,15 +39,14 @@ export const set: Command = {
         : await readBounded(file, MAX_VALUE_BYTES + 2, 'a secret');
     const value = decodeSecret(bytes);
     const app = await openApp('state');
-    const result = await app.vault.set(name, value);
-    if (json) io.json({ ...name, result });
+    const stored = await app.vault.set({ ...name, value });
+    const { result } = stored;
+    if (json) io.json(stored);
     io.log(
       result === 'same'
         ? `secret ${name.key} in ${name.scope} already has this value`
         : `${result === 'made' ? 'created' : 'updated'} secret ${name.key} in ${name.scope}; stacks that use it are redeployed at the next reconcile`,
     );
-    if (result !== 'same')
-      await app.notifyController(name.scope.startsWith('stack/') ? name.scope.slice('stack/'.length) : '');
     return EXIT.done;
   },
 };

@@ -38,7 +38,7 @@ export const exportVault: Command = {
             : `--recipient takes an age recipient (age1…), not ${recipient.slice(0, 80)}`,
         );
     const file = textFlag(flags, 'out');
-    const { sealed, count } = await (await openApp('state')).vault.export(recipients);
+    const { sealed, secrets: count } = await (await openApp('state')).vault.export({ recipients });
     if (file !== undefined)
       try {
         await writeFile(file, sealed, { mode: 0o600, flag: 'wx' });
@@ -76,16 +76,13 @@ export const importVault: Command = {
     const keyFile = textFlag(flags, 'identity');
     const identity = keyFile === undefined ? null : await readBounded(keyFile, MAX_IDENTITY_BYTES, 'an age key');
     const app = await openApp('state');
-    const {
-      made: created,
-      same: unchanged,
-      changed,
-      kept,
-    } = await app.vault.import(sealed, {
-      ...(identity === null ? {} : { identity: identity.toString('utf8') }),
+    const result = await app.vault.import({
+      sealed,
+      identity: identity?.toString('utf8'),
       overwrite: flags['overwrite'] === true,
     });
-    if (json) io.json({ made: created, same: unchanged, changed, kept });
+    const { made: created, same: unchanged, changed, kept } = result;
+    if (json) io.json(result);
     for (const { key, scope } of kept) io.log(`kept secret ${key} in ${scope}: the export has a different value`);
     io.log(
       [
@@ -95,7 +92,6 @@ export const importVault: Command = {
         ...(kept.length > 0 ? [`${kept.length} kept with a different value; \`--overwrite\` replaces them`] : []),
       ].join(', '),
     );
-    if (created.length + changed.length > 0) await app.notifyController('');
     return kept.length > 0 ? EXIT.failed : EXIT.done;
   },
 };

@@ -1,8 +1,9 @@
 // `windlass vault get|list|rm|key`: inspect and remove secrets. A value is printed only with `--reveal`.
 
-import type { SecretName } from '../../../app/app.ts';
+import type { SecretName } from '../../../app/vault/access.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, type Flag, type Flags, textFlag, UsageError } from '../../command.ts';
+import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatTable } from '../../views/table.ts';
 
@@ -39,14 +40,14 @@ export const get: Command = {
     const name = { key: args[0] ?? '', scope: readScopeFlag(flags, 'fleet') };
     const app = await openApp('state');
     if (flags['reveal']) {
-      const value = await app.vault.reveal(name);
-      io.printUnredacted(json ? JSON.stringify({ ...name, value }, null, 2) : value);
+      const secret = await app.vault.reveal(name);
+      io.printUnredacted(json ? JSON.stringify(secret, null, 2) : secret.value);
       return EXIT.done;
     }
     const metadata = await app.vault.describe(name);
     if (json) io.json(metadata);
     else {
-      const age = formatAge(app.deps.clock.nowMs() - metadata.updatedAtMs);
+      const age = formatAge(app.system.nowMs() - metadata.updatedAtMs);
       io.print(`secret ${name.key} in ${name.scope}: set ${age} ago, ${metadata.length}`);
     }
     return EXIT.done;
@@ -63,8 +64,8 @@ export const list: Command = {
   async run({ io, json, flags, openApp }) {
     const scope = flags['scope'] === undefined ? null : readScopeFlag(flags, null);
     const app = await openApp('state');
-    const secrets = (await app.vault.list()).filter((secret) => scope === null || secret.scope === scope);
-    const now = app.deps.clock.nowMs();
+    const secrets = await app.vault.list({ scope });
+    const now = app.system.nowMs();
     if (json) io.json(secrets);
     else if (secrets.length === 0) io.log('no secrets found');
     else
@@ -89,19 +90,15 @@ export const rm: Command = {
   async run({ io, json, flags, args, openApp, stop }) {
     const name = { key: args[0] ?? '', scope: readScopeFlag(flags, null) };
     const app = await openApp('state');
-    if (!flags['yes']) {
-      await app.vault.describe(name);
-      if (!io.interactive)
-        throw new UsageError(
-          'cannot ask for confirmation: not running in a terminal\n  help     pass --yes to remove the secret permanently',
-        );
-      if (!(await io.confirm(`Permanently remove secret ${name.key} in ${name.scope}?`, stop))) {
-        const { DeclinedError } = await import('../../../engine/pipeline.ts');
-        throw new DeclinedError();
-      }
-    }
-    await app.vault.remove(name);
-    if (json) io.json({ ...name, removed: true });
+    // Report a missing secret before asking.
+    if (!flags['yes']) await app.vault.describe(name);
+    await requireConfirmation(
+      { io, flags, stop },
+      `Permanently remove secret ${name.key} in ${name.scope}?`,
+      'pass --yes to remove the secret permanently',
+    );
+    const result = await app.vault.remove(name);
+    if (json) io.json(result);
     io.log(`removed secret ${name.key} in ${name.scope}; if a stack generates it, the next deploy creates a new value`);
     return EXIT.done;
   },
@@ -114,9 +111,9 @@ export const key: Command = {
   example: 'windlass vault key',
   arity: [0, 0],
   async run({ io, json, openApp }) {
-    const recipient = await (await openApp('state')).vault.recipient();
-    if (json) io.json({ recipient });
-    else io.print(recipient);
+    const result = await (await openApp('state')).vault.recipient();
+    if (json) io.json(result);
+    else io.print(result.recipient);
     return EXIT.done;
   },
 };

@@ -1,0 +1,42 @@
+// Deletes archives by retention rule or by ID.
+
+import type { RetentionDecision } from '../../core/archive/retention.ts';
+import { ArchiveCatalog, type ArchiveRemoval } from '../../operations/archive/catalog.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Detailed, StackInput, StreamCall } from '../call.ts';
+import { fetchFleet } from '../source.ts';
+import type { ArchiveFilter, StoreInput } from './list.ts';
+
+interface RemovalInput extends StoreInput {
+  /** If false, nothing is removed and the result is a preview. */
+  readonly confirmed: boolean;
+}
+
+export type ArchivePruneResult = readonly (RetentionDecision & StackInput)[];
+
+export interface ArchivePruneDetails {
+  /** The archives that block pruning, because they may refer to any other archive. */
+  readonly unreadable: readonly { readonly id: string; readonly why: string }[];
+}
+
+export async function pruneArchives(
+  ctx: OperationContext,
+  { store, stack, confirmed }: RemovalInput & ArchiveFilter,
+): Promise<Detailed<ArchivePruneResult, ArchivePruneDetails>> {
+  const catalog = new ArchiveCatalog(ctx.deps, store);
+  const snapshot = await fetchFleet(ctx);
+  // List first, so that a failed listing cannot hide which archives were removed.
+  const unreadable = (await catalog.list()).flatMap(({ listed }) => (listed.kind === 'damaged' ? [listed] : []));
+  return { result: await catalog.prune(snapshot, stack, confirmed), details: { unreadable } };
+}
+
+/** Streams the removals, so that the caller learns of the completed ones even if a later one fails. */
+export async function removeArchives(
+  ctx: OperationContext,
+  { store, ids, confirmed }: RemovalInput & { readonly ids: readonly string[] },
+  { onItem }: StreamCall<ArchiveRemoval>,
+): Promise<void> {
+  const catalog = new ArchiveCatalog(ctx.deps, store);
+  const snapshot = await fetchFleet(ctx);
+  for (const id of ids) onItem(await catalog.removeArchive(snapshot, await catalog.find(id), confirmed));
+}

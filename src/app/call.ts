@@ -1,0 +1,39 @@
+// What a caller passes to a service method besides its input, and the shapes that it gets back.
+import type { Observer } from '../engine/observer.ts';
+
+export interface Call {
+  /** Cancels running work. */
+  readonly signal: AbortSignal;
+  /** Lets running work finish but starts no more. It also ends waits and streams. */
+  readonly stop: AbortSignal;
+  /** Identifies the caller in the history of a deploy, for example `cli`. */
+  readonly trigger: string;
+  /** Receives progress messages, with secrets redacted. */
+  readonly note: (line: string) => void;
+  /** Receives the steps of a deploy. */
+  readonly progress?: Observer;
+}
+
+export interface StreamCall<Item> extends Call {
+  /** Receives each item as soon as it is known, with secrets redacted. */
+  readonly onItem: (item: Item) => void;
+}
+
+export interface ConfirmedCall<Preview> extends Call {
+  /** Receives what is about to happen, before anything has changed. The preview is not redacted. */
+  readonly onPreview: (preview: Preview) => void;
+  /** Called after `onPreview` if the work needs consent. It throws to decline. */
+  readonly confirm: () => Promise<void>;
+}
+
+/** The reply of a method whose text output or exit code needs more than its JSON contains. */
+export interface Detailed<Result, Details> {
+  /** The redacted JSON that `-o json` prints. */
+  readonly result: Result;
+  /** For views in this process. It is neither JSON nor redacted, so never send it to a client. */
+  readonly details: Details;
+}
+
+export interface StackInput {
+  readonly stack: string;
+}

@@ -1,0 +1,108 @@
+// The sequence of a manual apply: plan, confirm, execute and summarise.
+
+import type { Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Handover } from '../../operations/reconcile/handover.ts';
+import type { ConfirmedCall, Detailed } from '../call.ts';
+import { acceptWithoutDeploy, applyPlan } from './apply-plan.ts';
+import { createPlan, type PlanView } from './plan.ts';
+import { hasChanges, hasWork } from './plan-changes.ts';
+import { listSkippedStacks, type SkippedStack } from './plan-result.ts';
+import { updateBlockedStatuses } from './record-status.ts';
+import { revalidatePlan, type SavedPlan } from './saved-plan.ts';
+
+export interface ApplyInput {
+  /** If empty, the whole fleet is applied. A saved plan has its own list. */
+  readonly stacks: readonly string[];
+  /** Makes the apply fail with PLAN_STALE unless it would do exactly this. */
+  readonly saved?: SavedPlan | null;
+  /** Also deploys new stacks whose approved restore is pending. */
+  readonly withoutData?: boolean;
+  /** Uninstalls the stacks that were removed from git. */
+  readonly prune: boolean;
+}
+
+export interface ApplyResult {
+  readonly runs: readonly RunRecord[];
+  readonly removed: readonly RunRecord[];
+  /** The undeclared stacks that keep running `until` their successor is deployed. Absent if there was no work. */
+  readonly kept?: readonly { readonly stack: string; readonly until: string; readonly takes: string }[];
+  readonly failures: Readonly<Record<string, Pick<Fault, 'code' | 'message' | 'data'>>>;
+  readonly leftOut: Readonly<Record<string, SkippedStack>>;
+}
+
+export interface ApplySummary {
+  readonly deployed: number;
+  /** The error of each stack that failed, without those that were cancelled. */
+  readonly failed: ReadonlyMap<string, Fault>;
+  readonly cancelled: number;
+  readonly notStarted: number;
+  readonly notUninstalled: number;
+  readonly postponed: readonly Handover[];
+}
+
+export interface ApplyDetails {
+  readonly view: PlanView;
+  /** Null if there was no work. */
+  readonly summary: ApplySummary | null;
+}
+
+/** The result is null if the commit is rejected. Nothing has changed then, and the plan holds the reason. */
+export async function apply(
+  ctx: OperationContext,
+  { stacks, saved, withoutData = false, prune }: ApplyInput,
+  { onPreview, confirm, ...call }: ConfirmedCall<PlanView>,
+): Promise<Detailed<ApplyResult | null, ApplyDetails>> {
+  const options = { withoutData, prune };
+  const planned = saved ? await revalidatePlan(ctx, saved, options) : await createPlan(ctx, stacks, options);
+  const view: PlanView = prune ? planned : { ...planned, prunePlan: { ...planned.prunePlan, removable: [] } };
+  onPreview(view);
+  if (view.rejection) return { result: null, details: { view, summary: null } };
+  if (hasChanges(view)) await confirm();
+  updateBlockedStatuses(ctx, view);
+  const leftOut = listSkippedStacks(view);
+  if (!hasWork(view)) {
+    await acceptWithoutDeploy(ctx, view);
+    return { result: { runs: [], removed: [], failures: {}, leftOut }, details: { view, summary: null } };
+  }
+  const execution = await applyPlan(ctx, view, { ...call, ...options });
+  const { outcome, removed, kept, failures } = execution;
+  return {
+    result: {
+      runs: outcome?.runs ?? [],
+      removed,
+      kept: kept.map(({ predecessor, successor, resource }) => ({
+        stack: predecessor.stack,
+        until: successor,
+        takes: resource,
+      })),
+      failures: Object.fromEntries(
+        [...failures].map(([name, { code, message, data }]) => [name, { code, message, data }]),
+      ),
+      leftOut,
+    },
+    details: { view, summary: summarise(view, execution) },
+  };
+}
+
+function summarise(
+  { prunePlan }: PlanView,
+  { outcome, removed, kept, failures }: Awaited<ReturnType<typeof applyPlan>>,
+): ApplySummary {
+  const notStarted = outcome?.notStarted ?? [];
+  const handled = new Set([
+    ...failures.keys(),
+    ...removed.map((run) => run.stack),
+    ...kept.map(({ predecessor }) => predecessor.stack),
+  ]);
+  return {
+    deployed: (outcome?.runs ?? []).filter((run) => run.outcome === 'succeeded').length,
+    failed: new Map([...failures].filter(([, { code }]) => code !== 'CANCELLED')),
+    cancelled: [...failures].filter(([name, { code }]) => code === 'CANCELLED' && !notStarted.includes(name)).length,
+    notStarted: notStarted.length,
+    notUninstalled:
+      prunePlan.guard === null ? prunePlan.removable.filter(({ stack }) => !handled.has(stack)).length : 0,
+    postponed: kept,
+  };
+}

@@ -1,0 +1,40 @@
+// Shows what an apply would do.
+
+import type { OperationContext } from '../../operations/context.ts';
+import type { Detailed } from '../call.ts';
+import { createPlan, type PlanView, previewSteps } from './plan.ts';
+import { hasWork } from './plan-changes.ts';
+import { type PlanResult, toPlanResult } from './plan-result.ts';
+import { type SavedPlan, savePlan } from './saved-plan.ts';
+
+export interface PlanInput {
+  /** If empty, the whole fleet is planned. */
+  readonly stacks: readonly string[];
+  /** Also lists every step of every stack. */
+  readonly steps?: boolean;
+}
+
+export interface PlanDetails {
+  readonly view: PlanView;
+  /** Pass this to `apply` to deploy exactly this plan. */
+  readonly saved: SavedPlan;
+  readonly steps: string | null;
+  /** Finishing or recording a deploy counts as work: it waits for stability, writes files and may run hooks. */
+  readonly hasWork: boolean;
+}
+
+export async function previewPlan(
+  ctx: OperationContext,
+  { stacks, steps }: PlanInput,
+): Promise<Detailed<PlanResult, PlanDetails>> {
+  const view = await createPlan(ctx, stacks);
+  return {
+    result: toPlanResult(view),
+    details: {
+      view,
+      saved: savePlan(ctx, view, stacks),
+      steps: steps && view.work.length > 0 ? await previewSteps(ctx, view) : null,
+      hasWork: hasWork(view),
+    },
+  };
+}

@@ -1,0 +1,64 @@
+// The two steps of a manual prune: review the list, then confirm it by its digest.
+
+import type { Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { OrphanedVolume } from '../../operations/lifecycle/uninstall.ts';
+import type { Call, Detailed, StackInput } from '../call.ts';
+import type { FaultSummary } from './plan-result.ts';
+import { previewPrune, pruneStacks } from './prune.ts';
+
+export interface PruneInput {
+  /** If empty, all undeclared stacks. A named stack is pruned even with `prune: false`. */
+  readonly stacks: readonly string[];
+}
+
+export interface PruneReview {
+  readonly removable: readonly string[];
+  readonly kept: readonly string[];
+  /** The undeclared stacks that were created by a request and were never in git. */
+  readonly byRequest: readonly string[];
+  /** The reason why the stacks are not pruned automatically. */
+  readonly guard: string | null;
+  readonly digest: string;
+  /** For each stack whose uninstall hooks cannot run, the reason. */
+  readonly lostHooks: Readonly<Record<string, string>>;
+  readonly orphans: readonly OrphanedVolume[];
+}
+
+export interface PruneResult {
+  readonly removed: readonly RunRecord[];
+  readonly failures: readonly (StackInput & FaultSummary)[];
+}
+
+export async function reviewPrune(
+  ctx: OperationContext,
+  { stacks }: PruneInput,
+): Promise<Detailed<PruneReview, Awaited<ReturnType<typeof previewPrune>>>> {
+  const details = await previewPrune(ctx, stacks);
+  const { prunePlan, byRequest, lostHooks, orphans, blocker } = details;
+  return {
+    result: {
+      removable: prunePlan.removable.map(({ stack }) => stack),
+      kept: prunePlan.kept.map(({ stack }) => stack),
+      byRequest,
+      guard: blocker?.message ?? prunePlan.guard,
+      digest: prunePlan.digest,
+      lostHooks: Object.fromEntries(lostHooks),
+      orphans,
+    },
+    details,
+  };
+}
+
+export async function confirmPrune(
+  ctx: OperationContext,
+  { stacks, digest }: PruneInput & { readonly digest: string },
+  { stop, signal }: Call,
+): Promise<Detailed<PruneResult, ReadonlyMap<string, Fault>>> {
+  const { removed, failures } = await pruneStacks(ctx, digest, stop, signal, stacks);
+  return {
+    result: { removed, failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })) },
+    details: failures,
+  };
+}

@@ -1,0 +1,105 @@
+// Triggers the running controller, or reconciles once in this process if there is none.
+
+import { Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Call, ConfirmedCall, Detailed } from '../call.ts';
+import { listRequests } from '../requests/list.ts';
+import { checkTip, fetchFleet } from '../source.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import { waitForCondition } from '../stacks/wait.ts';
+import { triggerReconcile } from '../system/controller-link.ts';
+import { applyPlan } from './apply-plan.ts';
+import { createPlan, type PlanView } from './plan.ts';
+import { updateBlockedStatuses } from './record-status.ts';
+
+const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
+
+export interface ReconcileInput {
+  /** By default, all stacks. */
+  readonly stack?: string | undefined;
+  /** Waits until the controller has made the stacks Ready at the newest commit. */
+  readonly wait: boolean;
+  readonly timeoutMs: number;
+}
+
+export type ReconcileNowResult =
+  | { readonly by: 'controller'; readonly stacks: readonly string[] }
+  | {
+      readonly by: 'controller';
+      readonly revision: string;
+      readonly ready: readonly string[];
+      readonly notReady: readonly string[];
+    }
+  | { readonly by: 'this process'; readonly revision: string; readonly runs: readonly RunRecord[] };
+
+export interface LocalReconcile {
+  readonly view: PlanView;
+  readonly failures: ReadonlyMap<string, Fault>;
+  /** The approved requests, which only a controller executes, or the error that prevented listing them. */
+  readonly readyRequests: readonly string[] | Fault;
+}
+
+type ReconcileCall = Omit<ConfirmedCall<PlanView>, 'confirm'>;
+
+/** The details are null if a controller does the work. */
+export async function reconcileNow(
+  ctx: OperationContext,
+  input: ReconcileInput,
+  call: ReconcileCall,
+): Promise<Detailed<ReconcileNowResult, LocalReconcile | null>> {
+  const { stack, wait, timeoutMs } = input;
+  if (stack) await requireStack(ctx, stack);
+  const stacks = stack ? [stack] : [];
+  if (!(await triggerReconcile(ctx, stack ?? '', true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
+    return reconcileLocally(ctx, stacks, call);
+  call.note('reconcile triggered on the controller');
+  return { result: wait ? await waitUntilReady(ctx, input, call) : { by: 'controller', stacks }, details: null };
+}
+
+async function waitUntilReady(ctx: OperationContext, input: ReconcileInput, call: Call): Promise<ReconcileNowResult> {
+  // Fail early: no stack can become Ready at a commit that was not accepted.
+  const rejection = await checkTip(ctx);
+  if (rejection) throw rejection;
+  const { clock } = ctx.deps;
+  const snapshot = await fetchFleet(ctx);
+  const revision = snapshot.revision.commit;
+  const deadlineMs = clock.nowMs() + input.timeoutMs;
+  const ready: string[] = [];
+  const notReady: string[] = [];
+  for (const stack of input.stack ? [input.stack] : snapshot.fleet.stacks.keys()) {
+    const timeoutMs = Math.max(0, deadlineMs - clock.nowMs());
+    if (await waitForCondition(ctx, { stack, type: 'Ready', timeoutMs, revision }, call)) ready.push(stack);
+    else notReady.push(stack);
+  }
+  return { by: 'controller', revision, ready, notReady };
+}
+
+async function reconcileLocally(
+  ctx: OperationContext,
+  stacks: readonly string[],
+  { onPreview, ...call }: ReconcileCall,
+): Promise<Detailed<ReconcileNowResult, LocalReconcile>> {
+  call.note('no controller is running on this state directory; reconciling once in this process');
+  const planned = await createPlan(ctx, stacks, { prune: false });
+  // Uninstalling is left to `apply`, which asks for confirmation.
+  const view: PlanView = { ...planned, prunePlan: { ...planned.prunePlan, removable: [], guard: null } };
+  onPreview(view);
+  if (view.rejection) throw view.rejection;
+  updateBlockedStatuses(ctx, view);
+  const { outcome, failures } = await applyPlan(ctx, view, { ...call, prune: false });
+  return {
+    result: { by: 'this process', revision: view.snapshot.revision.commit, runs: outcome?.runs ?? [] },
+    details: { view, failures, readyRequests: await listReadyRequests(ctx) },
+  };
+}
+
+async function listReadyRequests(ctx: OperationContext): Promise<readonly string[] | Fault> {
+  if (!ctx.deps.trust?.anchor) return [];
+  try {
+    return (await listRequests(ctx)).filter(({ evaluation }) => evaluation?.state === 'ready').map(({ id }) => id);
+  } catch (error) {
+    if (error instanceof Fault) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,65 @@
+// Turns use cases into service methods: supplies the context, and redacts results and progress messages.
+import type { OperationContext } from '../operations/context.ts';
+import type { Call, Detailed, StreamCall } from './call.ts';
+
+type Redact = (text: string) => string;
+
+type UseCase<Args extends unknown[], Result> = (ctx: OperationContext, ...args: Args) => Result | Promise<Result>;
+
+type Method<Args extends unknown[], Result> = (...args: Args) => Promise<Result>;
+
+/** Callers branch on these fields. A secret that equals one of our own words, such as `error`, must not change them. */
+const ENUM_FIELDS = new Set(['code', 'kind', 'level', 'outcome', 'result', 'severity', 'state', 'status', 'type']);
+
+export function expose<Args extends unknown[], Result>(
+  ctx: OperationContext,
+  useCase: UseCase<Args, Result>,
+): Method<Args, Result> {
+  const run = exposeUnredacted(ctx, useCase);
+  return async (...args) => redactJson(await run(...args), ctx.deps.redact);
+}
+
+export function exposeDetailed<Args extends unknown[], Reply extends Detailed<unknown, unknown>>(
+  ctx: OperationContext,
+  useCase: UseCase<Args, Reply>,
+): Method<Args, Reply> {
+  const run = exposeUnredacted(ctx, useCase);
+  return async (...args) => {
+    const reply = await run(...args);
+    return { ...reply, result: redactJson(reply.result, ctx.deps.redact) };
+  };
+}
+
+/** For results that redaction would destroy, such as a revealed secret. Progress messages are still redacted. */
+export function exposeUnredacted<Args extends unknown[], Result>(
+  ctx: OperationContext,
+  useCase: UseCase<Args, Result>,
+): Method<Args, Result> {
+  return async (...args) =>
+    useCase(ctx, ...(args.map((arg) => (isCall(arg) ? redactListeners(arg, ctx.deps.redact) : arg)) as Args));
+}
+
+type AnyCall = Call & Partial<StreamCall<unknown>>;
+
+const isCall = (value: unknown): value is AnyCall =>
+  typeof value === 'object' && value !== null && 'note' in value && typeof value.note === 'function';
+
+function redactListeners(call: AnyCall, redact: Redact): AnyCall {
+  return {
+    ...call,
+    note: (line) => call.note(redact(line)),
+    onItem: (item) => call.onItem?.(redactJson(item, redact)),
+  };
+}
+
+function redactJson<T>(value: T, redact: Redact): T {
+  if (typeof value === 'string') return redact(value) as T;
+  if (Array.isArray(value)) return value.map((item) => redactJson(item, redact)) as T;
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [key, isEnumField(key, item) ? item : redactJson(item, redact)]),
+  ) as T;
+}
+
+const isEnumField = (key: string, value: unknown): boolean =>
+  ENUM_FIELDS.has(key) && typeof value === 'string' && /^[A-Za-z_]+$/.test(value);

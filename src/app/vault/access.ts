@@ -1,0 +1,42 @@
+// Reads the vault on behalf of the operator, and records audit events.
+
+import { FLEET } from '../../controller/controller.ts';
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Scope, Vault } from '../../ports/vault.ts';
+
+export interface SecretName {
+  readonly key: string;
+  readonly scope: Scope;
+}
+
+export function requireVault({ deps: { vault } }: OperationContext): Vault {
+  if (!vault) throw new Fault('VAULT_UNREACHABLE', 'no vault is configured');
+  return vault;
+}
+
+/** Throws VAULT_SECRET_MISSING. */
+export async function readSecretValue(ctx: OperationContext, name: SecretName): Promise<string> {
+  const value = await requireVault(ctx).find(name.key, [name.scope]);
+  if (value === null) throw createMissingFault(name);
+  return value;
+}
+
+export function createMissingFault({ key, scope }: SecretName): Fault {
+  return new Fault('VAULT_SECRET_MISSING', `the vault has no secret ${key} of ${scope}`, { data: { key, scope } });
+}
+
+/** Returns null for a scope that several stacks share. */
+export const getScopeStack = (scope: Scope): string | null =>
+  scope.startsWith('stack/') ? scope.slice('stack/'.length) : null;
+
+export function emitAuditEvent({ deps }: OperationContext, scope: Scope, reason: string, message: string): void {
+  deps.store.appendEvent({
+    atMs: deps.clock.nowMs(),
+    stack: getScopeStack(scope) ?? FLEET,
+    level: 'info',
+    reason,
+    message,
+    revision: '',
+  });
+}

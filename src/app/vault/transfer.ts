@@ -1,0 +1,91 @@
+// Transfers all secrets between vaults, encrypted with age.
+
+import { Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Envelope } from '../../ports/vault.ts';
+import { notifyController } from '../system/controller-link.ts';
+import { emitAuditEvent, readSecretValue, requireVault, type SecretName } from './access.ts';
+import { parseExport, type VaultExport } from './export-format.ts';
+import type { SecretValue } from './secrets.ts';
+
+export interface VaultExportResult {
+  /** The number of exported secrets. */
+  readonly secrets: number;
+  readonly recipients: readonly string[];
+  /** The encrypted export, as armored text. */
+  readonly sealed: string;
+}
+
+export interface VaultImportInput {
+  readonly sealed: string;
+  /** The age key that decrypts the export. By default, this controller's key. */
+  readonly identity?: string | undefined;
+  readonly overwrite: boolean;
+}
+
+export interface VaultImportResult {
+  readonly made: readonly SecretName[];
+  readonly same: readonly SecretName[];
+  readonly changed: readonly SecretName[];
+  /** The secrets that already had a different value and were not overwritten. */
+  readonly kept: readonly SecretName[];
+}
+
+export interface RecipientResult {
+  readonly recipient: string;
+}
+
+/** Returns the age recipient for encrypting data to this controller. */
+export async function getRecipient(ctx: OperationContext): Promise<RecipientResult> {
+  return { recipient: await requireEnvelope(ctx).recipient() };
+}
+
+export async function exportSecrets(
+  ctx: OperationContext,
+  { recipients }: { readonly recipients: readonly string[] },
+): Promise<VaultExportResult> {
+  const secrets: SecretValue[] = [];
+  for (const { key, scope } of await requireVault(ctx).list())
+    secrets.push({ key, scope, value: await readSecretValue(ctx, { key, scope }) });
+  const document: VaultExport = { windlass: 'vault', version: 1, exportedAtMs: ctx.deps.clock.nowMs(), secrets };
+  const sealed = await requireEnvelope(ctx).seal(recipients, JSON.stringify(document));
+  emitAuditEvent(
+    ctx,
+    'fleet',
+    'SecretsExported',
+    `${secrets.length} secrets were exported to ${recipients.join(', ')}`,
+  );
+  return { secrets: secrets.length, recipients, sealed };
+}
+
+/** Creates the missing secrets. An existing secret with a different value is kept unless `overwrite` is set. */
+export async function importSecrets(
+  ctx: OperationContext,
+  { sealed, identity, overwrite }: VaultImportInput,
+): Promise<VaultImportResult> {
+  const secrets = parseExport(await requireEnvelope(ctx).open(sealed, identity));
+  const vault = requireVault(ctx);
+  const result: Record<keyof VaultImportResult, SecretName[]> = { made: [], same: [], changed: [], kept: [] };
+  for (const { key, scope, value } of secrets) {
+    const before = await vault.find(key, [scope]);
+    const outcome = before === null ? 'made' : before === value ? 'same' : overwrite ? 'changed' : 'kept';
+    if (outcome === 'made' || outcome === 'changed') await vault.put(key, scope, value);
+    result[outcome].push({ key, scope });
+  }
+  const { made, changed } = result;
+  if (made.length + changed.length > 0) {
+    emitAuditEvent(
+      ctx,
+      'fleet',
+      'SecretsImported',
+      `imported secrets: ${made.length} created, ${changed.length} changed`,
+    );
+    await notifyController(ctx, '');
+  }
+  return result;
+}
+
+function requireEnvelope({ deps: { envelope } }: OperationContext): Envelope {
+  if (!envelope) throw new Fault('VAULT_UNREACHABLE', 'no age key is configured');
+  return envelope;
+}
