@@ -1,7 +1,8 @@
 // Scheduled backups under the controller, with a simulated clock and real archive files.
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { App } from '../../src/app/app.ts';
+import { getStack } from '../../src/app/stacks/details.ts';
+import { listStacks } from '../../src/app/stacks/status.ts';
 import { formatStatus } from '../../src/cli/views/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -172,8 +173,8 @@ describe('a scheduled backup that fails', () => {
     expect(await archiveHours()).toEqual([1, 2]);
     const events = () => sim.deps.store.events({ stack: 'shop' }).filter((event) => event.reason === 'BackupFailed');
     expect(events()).toMatchObject([{ level: 'error', message: 'file: permission denied' }]);
-    const app = new App(sim.deps);
-    const status = await app.getStackStatus('shop');
+    const cliCtx = new OperationContext(sim.deps);
+    const status = await getStack(cliCtx, { stack: 'shop' });
     expect(status.backup).toMatchObject({
       schedule: '0 * * * *',
       failing: { failures: failed.length, code: 'PAYLOAD_FAILED' },
@@ -186,7 +187,7 @@ describe('a scheduled backup that fails', () => {
     archives.broken.clear();
     await advance(sim, HOUR);
     expect((await archiveHours()).length).toBe(2);
-    expect((await app.getStackStatus('shop')).backup?.failing).toBeNull();
+    expect((await getStack(cliCtx, { stack: 'shop' })).backup?.failing).toBeNull();
     expect(events()).toHaveLength(1);
     expect(sim.world.containersOf('shop').map((container) => container.state)).toEqual(['running']);
   });
@@ -260,7 +261,7 @@ it.each(['a request', 'another process'])(
     await advance(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
-    const { conditions } = new App(deps).status().find(({ name }) => name === 'shop')!;
+    const { conditions } = listStacks(new OperationContext(deps)).find(({ name }) => name === 'shop')!;
     expect(conditions.find(({ type }) => type === 'Ready')?.status).toBe('True');
     expect(conditions.find(({ type }) => type === 'Reconciling')?.status).toBe('False');
     expect(log.filter(isDeployOrDrift)).toEqual([]);

@@ -3,6 +3,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { App } from '../../src/app/app.ts';
+import { acceptWithoutDeploy, applyPlan } from '../../src/app/deployments/apply-plan.ts';
+import { evaluateStack } from '../../src/app/deployments/diff.ts';
+import { createPlan } from '../../src/app/deployments/plan.ts';
+import { previewPrune, pruneStacks } from '../../src/app/deployments/prune.ts';
+import { listStacks } from '../../src/app/stacks/status.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
 import { formatLogEntry } from '../../src/core/status/log-entry.ts';
@@ -217,7 +222,7 @@ describe('a stack created by a request', () => {
   it('is held once git declares it, until a later commit releases it permanently', async () => {
     const world = await cloned();
     await startController(world);
-    const shown = () => new App(world.sim.deps).status().find(({ name }) => name === 'shop2')?.holds;
+    const shown = () => listStacks(new OperationContext(world.sim.deps)).find(({ name }) => name === 'shop2')?.holds;
     const push = (image: string) => world.sim.source.push({ ...FILES, 'stacks/shop2/compose.yaml': image });
     const first = COMPOSE.replace('busybox:1', 'web:1');
     expect(shown()).toEqual([]);
@@ -246,22 +251,24 @@ describe('a stack created by a request', () => {
     const facts = await world.sim.run(planPurge(deps, look, purgeOf('shop2'), never));
     return facts.kind === 'wait' ? facts.why : await world.sim.run(purge(deps, facts.plan, never));
   };
-  const names = (world: RestoreWorld) => new App(world.sim.deps).status().map(({ name }) => name);
+  const names = (world: RestoreWorld) => listStacks(new OperationContext(world.sim.deps)).map(({ name }) => name);
 
   it('can be pruned by name and then purged, leaving no state', async () => {
     const world = await cloned();
     await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
-    const app = new App(world.sim.deps);
-    const { prunePlan: gone, byRequest } = await app.previewPrune();
+    const cliCtx = new OperationContext(world.sim.deps);
+    const { prunePlan: gone, byRequest } = await previewPrune(cliCtx);
     expect([gone.removable, gone.kept.map(({ stack }) => stack), byRequest]).toEqual([[], ['shop2'], ['shop2']]);
-    expect((await world.sim.run(app.plan())).byRequest).toEqual(['shop2']);
+    expect((await world.sim.run(createPlan(cliCtx))).byRequest).toEqual(['shop2']);
     expect(await purged(world)).toMatch(/shop2-web-1.*`windlass prune shop2`/);
-    await expect(app.previewPrune(['shop'])).rejects.toMatchObject({ code: 'USAGE' });
-    await expect(app.previewPrune(['shop3'])).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(previewPrune(cliCtx, ['shop'])).rejects.toMatchObject({ code: 'USAGE' });
+    await expect(previewPrune(cliCtx, ['shop3'])).rejects.toMatchObject({ code: 'NOT_FOUND' });
 
-    const { digest } = (await app.previewPrune(['shop2'])).prunePlan;
-    await expect(world.sim.run(app.prune(digest, never, never))).rejects.toMatchObject({ code: 'PLAN_STALE' });
-    const { removed, failures } = await world.sim.run(app.prune(digest, never, never, ['shop2']));
+    const { digest } = (await previewPrune(cliCtx, ['shop2'])).prunePlan;
+    await expect(world.sim.run(pruneStacks(cliCtx, digest, never, never))).rejects.toMatchObject({
+      code: 'PLAN_STALE',
+    });
+    const { removed, failures } = await world.sim.run(pruneStacks(cliCtx, digest, never, never, ['shop2']));
     expect([removed.map(({ stack }) => stack), failures]).toEqual([['shop2'], new Map()]);
     const { store } = world.sim.deps;
     expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
@@ -280,7 +287,9 @@ describe('a stack created by a request', () => {
       const { store } = world.sim.deps;
       const { revision } = store.applied('shop2')!;
       store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
-      await expect(new App(world.sim.deps).previewPrune(['shop2'])).rejects.toMatchObject({ code: 'LOCK_HELD' });
+      await expect(previewPrune(new OperationContext(world.sim.deps), ['shop2'])).rejects.toMatchObject({
+        code: 'LOCK_HELD',
+      });
     },
   );
 
@@ -317,7 +326,7 @@ describe('a stack created by a request', () => {
 
   it('is rendered from its deployed revision', async () => {
     const world = await cloned();
-    expect(await world.sim.run(new App(world.sim.deps).render('shop2'))).toMatchObject({
+    expect((await world.sim.run(new App(world.sim.deps).stacks.render({ stack: 'shop2' }))).result).toMatchObject({
       name: 'shop2',
       services: { web: { image: 'windlass-test/busybox:1' } },
     });
@@ -325,16 +334,16 @@ describe('a stack created by a request', () => {
 
   it('is compared with its synthetic commit instead of git', async () => {
     const world = await cloned();
-    const app = new App(world.sim.deps);
+    const cliCtx = new OperationContext(world.sim.deps);
     const diff = async () => {
-      const evaluated = await world.sim.run(app.diff('shop2'));
+      const evaluated = await world.sim.run(evaluateStack(cliCtx, 'shop2'));
       return evaluated.kind === 'judged' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
     };
     expect(await diff()).toEqual([]);
     world.sim.world.stop(CONTAINER);
     expect(await diff()).toHaveLength(1);
-    await expect(app.plan(['shop2'])).rejects.toThrow(/shop2.*request/);
-    await expect(app.diff('shop3')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(createPlan(cliCtx, ['shop2'])).rejects.toThrow(/shop2.*request/);
+    await expect(evaluateStack(cliCtx, 'shop3')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 });
 
@@ -363,9 +372,9 @@ describe('a stack that was restored', () => {
       const { folders } = getGeneration(deps.store, 'shop')!;
       expect(Object.keys(folders)).toHaveLength(1);
       await push({ 'stacks/shop': null });
-      const app = new App(deps);
-      const { prunePlan: gone } = await app.previewPrune(['shop']);
-      await world.sim.run(app.prune(gone.digest, never, never, ['shop']));
+      const cliCtx = new OperationContext(deps);
+      const { prunePlan: gone } = await previewPrune(cliCtx, ['shop']);
+      await world.sim.run(pruneStacks(cliCtx, gone.digest, never, never, ['shop']));
       const facts = await world.sim.run(planPurge(deps, world.ctx.observer, purgeOf('shop'), never));
       if (facts.kind === 'wait') throw new Error(facts.why);
       await world.sim.run(purge(deps, facts.plan, never));
@@ -389,11 +398,13 @@ describe('a stack that was restored', () => {
       const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
       if (result.kind === 'wait') throw new Error(result.why);
       await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
-      const app = new App(world.sim.deps);
+      const cliCtx = new OperationContext(world.sim.deps);
       const seen = async () => {
-        const view = await world.sim.run(app.plan());
+        const view = await world.sim.run(createPlan(cliCtx));
         const taken =
-          how === 'take' ? app.acceptWithoutDeploy(view) : app.apply(view, { prune: false, trigger: 'test' });
+          how === 'take'
+            ? acceptWithoutDeploy(cliCtx, view)
+            : applyPlan(cliCtx, view, { prune: false, trigger: 'test' });
         await world.sim.run(taken as Promise<unknown>);
         return [world.sim.world.container('shop-web-1').spec.image, world.sim.deps.store.holds('shop').length];
       };
@@ -404,7 +415,7 @@ describe('a stack that was restored', () => {
       expect(await seen()).toEqual([runs('web:2'), 0]);
       declare('web:1');
       expect(await seen()).toEqual([runs('web:1'), 0]);
-      expect((await world.sim.run(app.plan())).held).toEqual(new Map());
+      expect((await world.sim.run(createPlan(cliCtx))).held).toEqual(new Map());
     } finally {
       world.dispose();
     }

@@ -5,8 +5,8 @@ import { backupGroup, type GroupBackupResult } from '../../operations/backup/bac
 import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import type { BackupResult } from '../../state/records/backup.ts';
-import { requireStack } from '../stacks/lookup.ts';
 import type { Call, StackInput } from '../call.ts';
+import { requireStack } from '../stacks/lookup.ts';
 
 /** Creates an archive of a deployed stack. */
 export async function backUpStack(

@@ -3,7 +3,7 @@
 import type { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import type { OrphanedVolume } from '../../operations/lifecycle/uninstall.ts';
+import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { Call, Detailed, StackInput } from '../call.ts';
 import type { FaultSummary } from './plan-result.ts';
 import { previewPrune, pruneStacks } from './prune.ts';

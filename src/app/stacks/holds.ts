@@ -5,8 +5,8 @@ import type { RunRecord } from '../../core/status/event.ts';
 import { REQUEST_INTENT_PREFIX } from '../../operations/archive/catalog.ts';
 import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
@@ -46,7 +46,7 @@ function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
 }
 
 /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
-function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
+export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
   const { store } = ctx.deps;
   assertNotRestoring(ctx, stack);
   assertNotMoving(ctx, stack);

@@ -1,8 +1,8 @@
 // Lists and breaks leases.
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { leaseName } from '../../state/stack-lease.ts';
 import type { Lease } from '../../ports/store.ts';
+import { leaseName } from '../../state/stack-lease.ts';
 import type { StackInput } from '../call.ts';
 
 export interface LockStatus extends Lease {
@@ -20,13 +20,10 @@ export interface UnlockResult extends StackInput {
 
 export function listLocks(ctx: OperationContext): readonly LockStatus[] {
   const { store, clock, settings } = ctx.deps;
-  return store
-    .leases()
-    .map((lease) => ({
-      ...lease,
-      state:
-        lease.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(lease.owner) ? 'owner has ended' : 'held',
-    }));
+  return store.leases().map((lease) => ({
+    ...lease,
+    state: lease.expiresAtMs <= clock.nowMs() ? 'expired' : settings.hasEnded(lease.owner) ? 'owner has ended' : 'held',
+  }));
 }
 
 /** Breaks a stack's lease. Without `force`, throws LOCK_HELD if the owner may still be running. */

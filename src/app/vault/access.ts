@@ -1,9 +1,11 @@
 // Reads the vault on behalf of the operator, and records audit events.
 
-import { FLEET } from '../../controller/controller.ts';
+import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
+import type { EventReason } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 
 export interface SecretName {
   readonly key: string;
@@ -30,13 +32,6 @@ export function createMissingFault({ key, scope }: SecretName): Fault {
 export const getScopeStack = (scope: Scope): string | null =>
   scope.startsWith('stack/') ? scope.slice('stack/'.length) : null;
 
-export function emitAuditEvent({ deps }: OperationContext, scope: Scope, reason: string, message: string): void {
-  deps.store.appendEvent({
-    atMs: deps.clock.nowMs(),
-    stack: getScopeStack(scope) ?? FLEET,
-    level: 'info',
-    reason,
-    message,
-    revision: '',
-  });
+export function emitAuditEvent({ deps }: OperationContext, scope: Scope, reason: EventReason, message: string): void {
+  publishEvent(deps, { stack: getScopeStack(scope) ?? FLEET, level: 'info', reason, message, revision: '' });
 }

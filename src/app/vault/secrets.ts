@@ -1,11 +1,16 @@
 // Lists, reads, sets and removes single secrets. Only `revealSecret` returns a value.
 
-import type { EventReason } from '../../core/status/event.ts';
-import type { Scope } from '../../ports/vault.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import type { Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
-import { createMissingFault, emitAuditEvent, getScopeStack, readSecretValue, requireVault, type SecretName } from './access.ts';
+import {
+  createMissingFault,
+  emitAuditEvent,
+  getScopeStack,
+  readSecretValue,
+  requireVault,
+  type SecretName,
+} from './access.ts';
 
 export interface SecretMetadata extends SecretName {
   readonly updatedAtMs: number;

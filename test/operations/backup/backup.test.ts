@@ -1,4 +1,5 @@
 // Tests backups on the simulator with a real archive store, including failures, crashes and secret handling.
+
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { createAgeEnvelope } from '../../../src/adapters/vault/age.ts';
 import { openVault } from '../../../src/adapters/vault/embedded.ts';
@@ -11,10 +12,11 @@ import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
 import { lastBackupKey } from '../../../src/operations/backup/backup-record.ts';
 import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
-import { acquireLeases } from '../../../src/state/leases.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
 import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
 import { putGeneration } from '../../../src/state/data-generations.ts';
+import { acquireLeases } from '../../../src/state/leases.ts';
+import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { CrashError } from '../../sim/docker/world.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -131,7 +133,7 @@ describe('a backup', () => {
     expect([...archives.excluded]).toEqual([['shop_data', ['mysql.sock']]]);
     expect(sim.world.mutatingCalls().map(({ method }) => method)).toEqual(['pause', 'unpause']);
     pushSettings('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
-    const { diagnostics } = await sim.run(new App(sim.deps).validate());
+    const { diagnostics } = (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result;
     expect(diagnostics.map(({ code, place }) => `${code} ${place?.file}:${place?.line}:${place?.column}`)).toEqual([
       'SPEC_INVALID stacks/shop/stack.yaml:3:45',
       'SERVICE_UNKNOWN stacks/shop/stack.yaml:3:22',

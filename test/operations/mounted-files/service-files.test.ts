@@ -1,4 +1,5 @@
 // Tracked files under writable mounts belong to the service once it changes them.
+
 import {
   chmodSync,
   chownSync,
@@ -15,9 +16,12 @@ import {
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { App } from '../../../src/app/app.ts';
+import { getStack } from '../../../src/app/stacks/details.ts';
 import type { Side } from '../../../src/core/state/file-record.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
 import { recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
+import { QUIET_CALL } from '../../app/quiet-call.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const MOUNTS = ['./acme.json:/acme.json', './data:/data', './conf:/conf:ro'];
@@ -31,9 +35,12 @@ const read = (path: string): string => readFileSync(hostPath(path), 'utf8');
 const write = (path: string, text = 'rows'): void => writeFileSync(hostPath(path), text);
 const push = (files: Record<string, string | null>): string =>
   sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`shop/${path}`, text])));
-const resolve = (side: Side, ...paths: string[]) => new App(sim.deps).resolveFiles('shop', { side, paths, signal });
+const resolve = (side: Side, ...paths: string[]) =>
+  new App(sim.deps).deployments.resolveFiles({ stack: 'shop', side, paths }, QUIET_CALL).then(({ files }) => files);
 const listOwned = async () =>
-  (await new App(sim.deps).getStackStatus('shop')).serviceFiles?.map(({ path, change }) => `${path} ${change}`);
+  (await getStack(new OperationContext(sim.deps), { stack: 'shop' })).serviceFiles?.map(
+    ({ path, change }) => `${path} ${change}`,
+  );
 const readSaved = (): string[] =>
   readdirSync(join(sim.dir, 'stacks/shop/saved'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

@@ -3,7 +3,10 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
-import { App } from '../../../src/app/app.ts';
+import { createPlan } from '../../../src/app/deployments/plan.ts';
+import { updateBlockedStatuses } from '../../../src/app/deployments/record-status.ts';
+import { liftHolds } from '../../../src/app/stacks/holds.ts';
+import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -105,7 +108,7 @@ async function setUpEmptyHost() {
   setState('ready');
   const run = () => world.sim.run(runRequests(world.ctx, tip, never));
   const plan = async (options?: { withoutData?: boolean }) => {
-    const { work, held } = await new App(house).plan([], options);
+    const { work, held } = await createPlan(new OperationContext(house), [], options);
     return {
       work: work.map((stack) => stack.name).sort(),
       held: Object.fromEntries([...held].map(([name, { reason }]) => [name, reason])),
@@ -179,7 +182,7 @@ describe('a stack that awaits an approved restore', () => {
         [name === 'one' ? 'two' : 'one']: expect.stringMatching(/^restored from archive/),
       },
     });
-    new App(house).liftHolds(name);
+    liftHolds(new OperationContext(house), name);
     expect((await plan()).work).toEqual([name]);
   });
 
@@ -200,7 +203,7 @@ describe('a stack that awaits an approved restore', () => {
       await poll();
       await poll();
       expect(await plan()).toEqual({ work: [], held });
-      new App(house).liftHolds('one');
+      liftHolds(new OperationContext(house), 'one');
       await poll();
       expect((await plan()).work).toEqual(['one']);
     },
@@ -266,11 +269,11 @@ describe('the target of a failed clone', () => {
     await run();
     expect(ledger.snapshot('back')?.state).toBe('failed');
     expect(house.store.holds('uno')).toHaveLength(1);
-    const surface = new App(house);
-    surface.updateBlockedStatuses(await surface.plan());
-    expect(surface.status().map(({ name }) => name)).not.toContain('uno');
+    const cliCtx = new OperationContext(house);
+    updateBlockedStatuses(cliCtx, await createPlan(cliCtx));
+    expect(listStacks(cliCtx).map(({ name }) => name)).not.toContain('uno');
     world.sim.source.push({ 'stacks/uno/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n' });
-    const { work, held } = await surface.plan(['uno']);
+    const { work, held } = await createPlan(cliCtx, ['uno']);
     expect([work, held.get('uno')?.reason]).toEqual([[], expect.stringContaining('windlass resume uno')]);
   });
 });

@@ -1,10 +1,12 @@
 // Tests clones and moves on the simulator, including failures and crashes.
 import { afterEach, describe, expect, it } from 'vitest';
-import { App } from '../../../src/app/app.ts';
+import { createPlan } from '../../../src/app/deployments/plan.ts';
+import { liftHolds } from '../../../src/app/stacks/holds.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Move } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { listOrphanedVolumes } from '../../../src/operations/lifecycle/uninstall.ts';
 import { selectActiveHold } from '../../../src/operations/reconcile/active-holds.ts';
@@ -523,7 +525,7 @@ describe('a move', () => {
       // Suspending the source must not hide the move's hold.
       for (const isSuspended of [false, true]) {
         if (isSuspended) store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
-        const [source] = (await new App(world.sim.deps).plan(['shop'])).evaluations;
+        const [source] = (await createPlan(new OperationContext(world.sim.deps), ['shop'])).evaluations;
         meanwhile.push(`${input.project} beside shop ${source?.kind}`);
       }
       store.deleteHold('shop', 'suspended', '');
@@ -534,19 +536,19 @@ describe('a move', () => {
     expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
     expect(world.sim.world.containersOf('shop')).toEqual([]);
     // Git still declares the held source. It must not claim the port, whether or not the target is running.
-    const app = new App(world.sim.deps);
-    const before = await world.sim.run(app.plan());
+    const cliCtx = new OperationContext(world.sim.deps);
+    const before = await world.sim.run(createPlan(cliCtx));
     expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop judged']);
     expect([...before.held.keys()]).toEqual(['shop']);
     world.sim.source.push({ ...PUBLISHED, 'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'] });
     for (const isUp of [true, false]) {
       if (!isUp) world.sim.world.stop('zoo-web-1');
-      const { evaluations: surveyed } = await world.sim.run(app.plan());
+      const { evaluations: surveyed } = await world.sim.run(createPlan(cliCtx));
       expect(surveyed.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop judged', 'zoo judged']);
     }
     world.sim.deps.store.deleteHold('shop', 'held', '');
     world.sim.world.start('zoo-web-1');
-    const resumed = (await world.sim.run(app.plan(['shop']))).evaluations[0];
+    const resumed = (await world.sim.run(createPlan(cliCtx, ['shop']))).evaluations[0];
     expect(resumed?.kind === 'refused' ? resumed.fault.code : resumed?.kind).toBe('PORT_TAKEN');
   });
 
@@ -692,21 +694,21 @@ volumes: { include: [dump] }
     // A regular backup could be mistaken for the move's backup, which must include all volumes.
     await expect(world.sim.run(realBackup(world)('shop'))).rejects.toMatchObject({ code: 'LOCK_HELD' });
     const withRequestState = (state: string) =>
-      new App({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as Dependencies);
-    for (const app of [withRequestState('executing'), new App(deps)])
-      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
+      new OperationContext({ ...deps, trust: { ledger: { snapshot: () => ({ state }) } } } as unknown as Dependencies);
+    for (const cliCtx of [withRequestState('executing'), new OperationContext(deps)])
+      expect(() => liftHolds(cliCtx, 'shop')).toThrow(/request q1/);
     expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([1, []]);
-    expect(withRequestState('indeterminate').liftHolds('shop')).toHaveLength(1);
+    expect(liftHolds(withRequestState('indeterminate'), 'shop')).toHaveLength(1);
     expect([deps.store.holds('shop').length, listQuiescedStacks(world.ctx)]).toEqual([0, ['shop']]);
     await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
     expect([getSourceState(world), listQuiesceKeys(world)]).toEqual(['running', []]);
     // While no container is quiesced, only the request intent shows that a move is running.
     deps.store.putValue('request-intent/q1', { operation: 'move', plan });
-    for (const app of [withRequestState('claimed'), withRequestState('executing'), new App(deps)])
-      expect(() => app.liftHolds('shop')).toThrow(/request q1/);
+    for (const cliCtx of [withRequestState('claimed'), withRequestState('executing'), new OperationContext(deps)])
+      expect(() => liftHolds(cliCtx, 'shop')).toThrow(/request q1/);
     // An intent that was never claimed blocks nothing.
-    expect(withRequestState('scheduled').liftHolds('shop')).toEqual([]);
-    expect(withRequestState('executing').liftHolds('shop2')).toEqual([]);
+    expect(liftHolds(withRequestState('scheduled'), 'shop')).toEqual([]);
+    expect(liftHolds(withRequestState('executing'), 'shop2')).toEqual([]);
   });
 
   it('reports a source that fails to restart and leaves it recorded as quiesced', async () => {

@@ -17,7 +17,10 @@ import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openSource } from '../../../src/adapters/git/git-source.ts';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
-import { App } from '../../../src/app/app.ts';
+import { previewPrune } from '../../../src/app/deployments/prune.ts';
+import { recordRollback } from '../../../src/app/deployments/rollback.ts';
+import { listRequests } from '../../../src/app/requests/list.ts';
+import { acceptTip } from '../../../src/app/trust/accept.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatInstant } from '../../../src/core/spec/kinds/request.ts';
@@ -290,8 +293,8 @@ describe('a finished request', () => {
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({ 'README.md': 'tidied up\n' });
     await fleet.poll();
-    const app = new App(fleet.ctx.deps);
-    const [view] = await app.requests('one');
+    const cliCtx = new OperationContext(fleet.ctx.deps);
+    const [view] = await listRequests(cliCtx, { id: 'one' });
     expect(view).toMatchObject({ evaluation: null, claimed: { request: { kind: 'Purge', stack: 'shop' } } });
     const out = await showRequest(fleet, 'one');
     expect(out).toMatch(/^one {2}Purge\n {2}state {6}succeeded$/m);
@@ -328,7 +331,7 @@ describe("a signer's reason", () => {
       new RegExp(`^ {2}comment +cleo \\(reject, ${oid}\\): not\\\\u\\{9\\}while the audit runs x{400,490}…$`, 'm'),
     );
     expect(output).not.toMatch(/mallory was here/);
-    const [view] = await new App(fleet.ctx.deps).requests('one');
+    const [view] = await listRequests(new OperationContext(fleet.ctx.deps), { id: 'one' });
     expect(view?.said.map(({ type, principal }) => `${principal} ${type}`)).toEqual(['bert approve', 'cleo reject']);
     fleet.git('rm', '-q', 'requests/one.yaml');
     fleet.commit({}, 'tidy up');
@@ -1314,7 +1317,7 @@ describe('the accepted tip', () => {
     expect((await checkAncestry(deps, evil))?.code).toBe('HISTORY_REWRITTEN');
     await expect(acceptRevision(deps, evil)).rejects.toMatchObject({ code: 'HISTORY_REWRITTEN' });
     expect(deps.trust!.ledger!.acceptedTip()).toBe(good);
-    await new App(deps).accept(evil);
+    await acceptTip(new OperationContext(deps), { tip: evil });
     expect(deps.trust!.ledger!.acceptedTip()).toBe(evil);
   });
 
@@ -1866,15 +1869,15 @@ describe('a deploy that needs signatures', () => {
     await fleet.poll();
     const evil = fleet.commit(compose(2));
     const { deps } = fleet.ctx;
-    const app = new App(deps);
-    await expect(app.previewPrune()).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    await expect(app.rollback('shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    await expect(app.accept(evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    const cliCtx = new OperationContext(deps);
+    await expect(previewPrune(cliCtx)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(recordRollback(cliCtx, 'shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(acceptTip(cliCtx, { tip: evil })).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     expect([...deps.store.values('refused/').keys()]).toEqual([]);
     fleet.git('reset', '-q', '--hard', good);
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
     await deps.source.fetch();
-    await expect(app.rollback('shop', evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(recordRollback(cliCtx, 'shop', evil)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
   });
 
   it('runs no request while the tip is refused, so an unsigned commit cannot hide a rejection', async () => {
@@ -1966,7 +1969,7 @@ describe('a deploy that needs signatures', () => {
     expect((await checkRevisionSignatures(fleet.ctx, await reader.read(tip)))?.data).toMatchObject({
       reason: 'tip-not-from-genesis',
     });
-    await expect(new App(deps).accept(tip)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
+    await expect(acceptTip(new OperationContext(deps), { tip })).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
   });
 
   it('all: the history before the anchor needs no signature, and everything after it does', async () => {

@@ -1,5 +1,6 @@
 // `windlass reconcile`: triggers the running controller, or reconciles once in this process if there is none.
 
+import type { LocalReconcile } from '../../../app/deployments/reconcile.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type Command, durationFlag, UsageError } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
@@ -7,7 +8,6 @@ import type { Io } from '../../io.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPlan } from '../../views/plan.ts';
-import type { LocalReconcile } from '../../../app/deployments/reconcile.ts';
 
 export const command: Command = {
   path: ['reconcile'],
