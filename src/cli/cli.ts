@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import type { Clone } from '../app/clone/clone-service.ts';
+import { oneLine } from '../core/escape-text.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
 import {
@@ -20,7 +21,6 @@ import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
 import { expandRootAlias } from './root-alias.ts';
-import { oneLine } from './views/table.ts';
 
 export interface CliOptions {
   readonly io: Io;

@@ -16,3 +16,6 @@ export function toSafeLine(text: string, maxLength = 500): string {
   const shown = text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
   return shown.replace(INVISIBLE_CHARACTERS, escapeCodePoint);
 }
+
+/** Makes untrusted text safe for one line: line breaks and tabs become spaces, invisible characters are escaped. */
+export const oneLine = (text: string): string => escapeInvisible(text.replace(/[\t-\r\u0085]+/g, ' ')).trimEnd();

@@ -1,28 +1,39 @@
 // Compares one stack in git with what is running.
 
+import type { StackDiff } from '../../core/diff/change.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
 import { Fault } from '../../core/fault.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import type { Detailed, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { createPlan } from './plan.ts';
-import type { StackDiff } from '../../core/diff/change.ts';
-import type { Diagnostic } from '../../core/spec/diagnostic.ts';
-import type { Detailed, StackInput } from '../call.ts';
 
 /** The differences, the errors of an invalid stack, or null if another error prevented the comparison. */
 export type DiffResult = StackDiff | { readonly stack: string; readonly diagnostics: readonly Diagnostic[] } | null;
 
+export interface DiffInput extends StackInput {
+  /** Also compares the lines of mounted text files. */
+  readonly withFiles?: boolean;
+}
+
+export interface DiffDetails {
+  readonly evaluation: StackEvaluation;
+  readonly files: MountedFilesDiff | null;
+}
+
 export async function diffStack(
   ctx: OperationContext,
-  { stack }: StackInput,
-): Promise<Detailed<DiffResult, { readonly evaluation: StackEvaluation }>> {
+  { stack, withFiles }: DiffInput,
+): Promise<Detailed<DiffResult, DiffDetails>> {
   const evaluation = await evaluateStack(ctx, stack);
   if (evaluation.kind === 'invalid')
-    return { result: { stack, diagnostics: evaluation.diagnostics }, details: { evaluation } };
+    return { result: { stack, diagnostics: evaluation.diagnostics }, details: { evaluation, files: null } };
   const evaluated = evaluation.kind === 'refused' ? evaluation.evaluated : evaluation;
-  return { result: evaluated?.diff ?? null, details: { evaluation } };
+  const files = evaluated && withFiles ? await diffFiles(ctx, evaluated) : null;
+  return { result: evaluated?.diff ?? null, details: { evaluation, files } };
 }
 
 /** Throws if the newest commit is rejected, because it then does not define the desired state. */
@@ -36,7 +47,7 @@ export async function evaluateStack(ctx: OperationContext, name: string): Promis
   return requireEvaluation(name, evaluations);
 }
 
-export async function diffFiles(ctx: OperationContext, evaluated: EvaluatedStack): Promise<MountedFilesDiff> {
+async function diffFiles(ctx: OperationContext, evaluated: EvaluatedStack): Promise<MountedFilesDiff> {
   const { diffMountedFiles } = await import('../../operations/mounted-files/diff-files.ts');
   return diffMountedFiles(ctx, evaluated);
 }

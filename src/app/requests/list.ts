@@ -1,5 +1,6 @@
 // Lists requests with their state and signatures.
 import { Fault } from '../../core/fault.ts';
+import type { Discard } from '../../core/request/discard.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -11,7 +12,6 @@ import {
 } from '../../operations/requests/read-receipt.ts';
 import { listRequestProgress, type RequestProgressItem } from '../../operations/requests/request-progress.ts';
 import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
-import type { Discard } from '../../state/records/discards.ts';
 import { loadTrust } from '../trust/status.ts';
 
 export interface RequestView {

@@ -1,11 +1,12 @@
 // Lists and follows stack events.
+
+import { plural } from '../../core/plural.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
 import type { StreamCall } from '../call.ts';
 import type { HistoryInput } from './history.ts';
 import { requireStack } from './lookup.ts';
-
-const POLL_MS = 200;
 
 /** Returns the most recent events, oldest first. An unknown stack is an error, not an empty list. */
 export async function listEvents(
@@ -21,21 +22,14 @@ export async function listEvents(
 export async function followEvents(
   ctx: OperationContext,
   input: HistoryInput,
-  { stop, onItem }: StreamCall<StackEvent>,
+  { stop, note, onItem }: StreamCall<StackEvent>,
 ): Promise<void> {
+  // Read the cursor first, so that no event can fall between the list and the subscription.
+  const latestSeq = getLatestEventSeq(ctx.deps.store);
   const recent = await listEvents(ctx, input);
   for (const event of recent) onItem(event);
-  const filter = input.stack === undefined ? {} : { stack: input.stack };
-  let afterSeq = recent.at(-1)?.seq ?? 0;
-  try {
-    for (;;) {
-      await ctx.deps.clock.sleep(POLL_MS, stop);
-      for (const event of ctx.deps.store.events({ ...filter, afterSeq })) {
-        afterSeq = event.seq;
-        onItem(event);
-      }
-    }
-  } catch (error) {
-    if (!stop.aborted) throw error;
-  }
+  const afterSeq = Math.max(latestSeq, recent.at(-1)?.seq ?? 0);
+  for await (const delivery of subscribeToEvents(ctx.deps, { afterSeq, stack: input.stack }, stop))
+    if (delivery.kind === 'event') onItem(delivery.event);
+    else note(`warning: missed ${plural(delivery.missed, 'event')}, which the event log no longer holds`);
 }

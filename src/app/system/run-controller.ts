@@ -1,10 +1,10 @@
 // Runs the controller in this process.
 import { Controller } from '../../controller/controller.ts';
-import type { Log } from '../../core/status/log-entry.ts';
-import type { OperationContext } from '../../operations/context.ts';
-import { toSafeLine } from '../../core/escape-text.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
-import type { Call } from '../call.ts';
+import type { LogEntry } from '../../core/status/log-entry.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { StreamCall } from '../call.ts';
 import { findController } from './controller-link.ts';
 
 export interface ControllerInput {
@@ -12,16 +12,17 @@ export interface ControllerInput {
   readonly intervalMs: number;
 }
 
-/** Runs until the call is stopped. Throws LOCK_HELD if the state directory already has a controller. */
+/** Streams its log until the call is stopped. Throws LOCK_HELD if the state directory already has a controller. */
 export async function runController(
   ctx: OperationContext,
   input: ControllerInput,
-  { signal, stop, note: log }: Call,
+  { signal, stop, onItem: log }: StreamCall<LogEntry>,
 ): Promise<void> {
   const { deps } = ctx;
   const running = findController(ctx);
   if (running)
     throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
+  const info = (message: string): void => log({ level: 'info', message });
   const controller = new Controller({
     deps,
     ...input,
@@ -29,20 +30,20 @@ export async function runController(
     // Log the progress of hook steps, because they can take a long time.
     progress: (stack) => ({
       onNote: (_phase, _target, step, _slot, line) => {
-        if (step.endsWith('-hooks')) log(`${stack}: ${toSafeLine(deps.redact(line))}`);
+        if (step.endsWith('-hooks')) log({ level: 'info', stack, message: oneLine(deps.redact(line)) });
       },
     }),
   });
   await controller.start();
   // The first fetch may choose the ref.
-  log(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
-  log('ready');
+  info(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
+  info('ready');
   const abortWork = (): void => controller.abort();
   signal.addEventListener('abort', abortWork, { once: true });
   if (signal.aborted) abortWork();
   if (!stop.aborted)
     await new Promise<void>((resolve) => stop.addEventListener('abort', () => resolve(), { once: true }));
-  log('stopping after running work finishes; signal again to stop immediately');
+  info('stopping after running work finishes; signal again to stop immediately');
   await controller.stop();
-  log('stopped; `windlass run` resumes any unfinished work');
+  info('stopped; `windlass run` resumes any unfinished work');
 }

@@ -1,11 +1,12 @@
 // Formats hook sequences and the results of hook runs. Secrets appear as their references.
 
 import type { PhaseActions } from '../../app/hooks/sequences.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { describeAction, flattenActions, type HookAction } from '../../core/hook/action.ts';
 import { formatDuration } from '../../core/spec/duration.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Painter } from '../io.ts';
-import { formatTable, oneLine } from './table.ts';
+import { formatTable } from './table.ts';
 
 export function formatSequences(io: Painter & { readonly width: number }, sequences: readonly PhaseActions[]): string {
   return sequences

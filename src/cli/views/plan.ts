@@ -2,6 +2,7 @@
 
 import type { PlanView } from '../../app/deployments/plan.ts';
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
 import { plural } from '../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
@@ -12,7 +13,6 @@ import type { Outcome } from '../../core/status/outcome.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
-import { oneLine } from './table.ts';
 
 export function formatPlan(io: Painter, view: PlanView): string {
   const lines: string[] = [

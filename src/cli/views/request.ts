@@ -1,12 +1,13 @@
 // Formats a request's state, its signatures, and how to fix the signatures that do not count.
 
-import { formatDiscard, formatDiscarded } from '../../app/app.ts';
 import type { RequestView } from '../../app/requests/list.ts';
+import { oneLine } from '../../core/escape-text.ts';
+import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
 import { REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
 import { getTrustHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Painter } from '../io.ts';
-import { formatTable, oneLine } from './table.ts';
+import { formatTable } from './table.ts';
 
 const PENDING_STATES = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
 /** In these states, the request may have been executed partly or completely. */

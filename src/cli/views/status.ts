@@ -2,12 +2,13 @@
 
 import type { StackStatus } from '../../app/stacks/details.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
+import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import type { Painter } from '../io.ts';
 import { formatHold } from './plan.ts';
-import { formatTable, oneLine } from './table.ts';
+import { formatTable } from './table.ts';
 
 const findCondition = (status: StackSummary, type: ConditionType): Condition | undefined =>
   status.conditions.find((condition) => condition.type === type);

@@ -1,5 +1,5 @@
 // Formats tables: pads columns to their widest cell and truncates rows to the terminal width.
-import { escapeInvisible } from '../../core/escape-text.ts';
+import { oneLine } from '../../core/escape-text.ts';
 
 /** Colours a cell after it has been padded. */
 export type PaintCell = (cell: string, column: number, row: readonly string[]) => string;
@@ -31,6 +31,3 @@ export function formatTable(
   };
   return [formatRow(header, (cell) => cell), ...sanitized.map((row) => formatRow(row, paintCell))].join('\n');
 }
-
-/** Makes untrusted text safe for one line: line breaks and tabs become spaces, invisible characters are escaped. */
-export const oneLine = (text: string): string => escapeInvisible(text.replace(/[\t-\r\u0085]+/g, ' ')).trimEnd();

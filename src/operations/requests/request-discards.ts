@@ -1,7 +1,8 @@
 // Reports the live data that a request would replace or delete, so that approvers can see what is at stake.
 import { Fault } from '../../core/fault.ts';
+import type { Discard } from '../../core/request/discard.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
-import type { Discard, DiscardsRecord } from '../../state/records/discards.ts';
+import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';

@@ -1,7 +1,7 @@
 // The plan of a restore. It is stored and hashed, so its properties must not change.
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Generation } from '../../core/render/variant.ts';
-import type { ReplacedData } from './discards.ts';
+import type { ReplacedData } from '../../core/request/discard.ts';
 import type { SyntheticCommit } from './synthetic-commit.ts';
 
 export interface RestoreOverrides {

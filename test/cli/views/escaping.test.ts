@@ -3,8 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { quoteFileText } from '../../../src/cli/views/approval.ts';
 import { formatDiagnostic } from '../../../src/cli/views/diagnostic.ts';
 import { formatRequest, formatRequestTable } from '../../../src/cli/views/request.ts';
-import { oneLine } from '../../../src/cli/views/table.ts';
-import { escapeInvisible, toSafeLine } from '../../../src/core/escape-text.ts';
+import { escapeInvisible, oneLine, toSafeLine } from '../../../src/core/escape-text.ts';
 
 const io = { paint: (_: string, text: string) => text };
 const HIDDEN = /[^\P{C}\n]|[\u2028\u2029\u200b-\u200f\u202a-\u202e\u2060-\u2069]/u;

@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
+import { formatDiscard } from '../../../src/core/request/discard.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
-import { formatDiscard } from '../../../src/operations/restore/plan/discards.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -1,13 +1,14 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
+import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, type Flag, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatElapsed } from '../../views/status.ts';
-import { formatTable, oneLine } from '../../views/table.ts';
+import { formatTable } from '../../views/table.ts';
 
 export const backup: Command = {
   path: ['backup'],

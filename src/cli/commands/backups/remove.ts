@@ -1,7 +1,8 @@
 // `windlass backups prune|remove`: delete archives by retention rule or by ID.
+
+import { oneLine } from '../../../core/escape-text.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 import { STORE_FLAG } from './backups.ts';
 
 export const prune: Command = {

@@ -1,10 +1,10 @@
 // `windlass backups replicate|fetch`: copy archives to and from the replica stores in windlass.yaml.
 
+import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 
 export const replicate: Command = {
   path: ['backups', 'replicate'],

@@ -1,11 +1,11 @@
 // `windlass backups verify`: checks the signatures and digests of archives.
 
 import type { ArchiveVerification } from '../../../app/backups/verify.ts';
+import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 import { STORE_FLAG } from './backups.ts';
 
 export const verify: Command = {

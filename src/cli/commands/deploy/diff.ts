@@ -17,8 +17,8 @@ export const command: Command = {
   example: 'windlass diff shop',
   arity: [1, 1],
   async run({ io, json, args: [stack = ''], openApp }) {
-    const { result, details } = await (await openApp('state')).deployments.diff({ stack });
-    const { evaluation } = details;
+    const { result, details } = await (await openApp('state')).deployments.diff({ stack, withFiles: !json });
+    const { evaluation, files } = details;
     if (json && result) io.json(result);
     if (evaluation.kind === 'invalid') {
       for (const diagnostic of sortDiagnosticsByPosition(evaluation.diagnostics))
@@ -27,6 +27,7 @@ export const command: Command = {
     }
     const diff = evaluation.kind === 'refused' ? evaluation.evaluated?.diff : evaluation.diff;
     if (diff && !json) io.print(paintDiff(io, formatStackDiff(diff)).join('\n'));
+    if (files) for (const line of formatMountedFiles(io, files)) io.print(line);
     if (evaluation.kind === 'refused') {
       io.log(formatFault(io.stderrPainter, evaluation.fault, { stack }));
       return toExitCode(evaluation.fault);

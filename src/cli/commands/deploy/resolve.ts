@@ -1,6 +1,7 @@
 // `windlass resolve`: chooses between a service's version of a mounted file and git's.
+
+import { oneLine } from '../../../core/escape-text.ts';
 import { type Command, UsageError } from '../../command.ts';
-import { oneLine } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['resolve'],

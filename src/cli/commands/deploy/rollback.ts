@@ -1,4 +1,6 @@
 // `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
+
+import { oneLine } from '../../../core/escape-text.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
 import { type Command, textFlag, UsageError } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
@@ -6,7 +8,6 @@ import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
 import { formatFault } from '../../views/fault.ts';
 import { formatPhases, paintDiff } from '../../views/plan.ts';
-import { oneLine } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['rollback'],

@@ -1,8 +1,8 @@
 // `windlass run`: runs the controller until it receives a termination signal.
 import { type Command, durationFlag, UsageError } from '../../command.ts';
 import { openControllerLog, parseLogFormat } from '../../controller-log.ts';
-import { keepHeapSmall } from '../../heap-limit.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { keepHeapSmall } from '../../heap-limit.ts';
 
 const POLL_MS = 60_000;
 const INTERVAL_MS = 5 * 60_000;
@@ -23,6 +23,7 @@ export const command: Command = {
     'log-format': { type: 'string', value: 'text|json', help: 'the format of the log on stderr; default: text' },
   },
   async run({ io, flags, open, call }) {
+    const log = await openControllerLog(io, parseLogFormat(flags));
     for (const name of ['poll', 'interval'])
       if (durationFlag(flags, name, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
         throw new UsageError(`--${name} must be at least 1s`);
@@ -30,7 +31,7 @@ export const command: Command = {
     const { app, pollMs = POLL_MS, intervalMs = INTERVAL_MS } = await open();
     await app.system.runController(
       { pollMs: durationFlag(flags, 'poll', pollMs), intervalMs: durationFlag(flags, 'interval', intervalMs) },
-      { ...call, note: (line) => io.log(`${new Date(app.system.nowMs()).toISOString()} ${line}`) },
+      { ...call, onItem: log },
     );
     return EXIT.done;
   },

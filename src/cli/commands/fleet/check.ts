@@ -1,5 +1,6 @@
 // `windlass check`: checks the specs, requests and trust/ changes of a pull request, without a Docker engine.
 
+import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../../core/spec/diagnostic.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
@@ -8,7 +9,6 @@ import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatPlan } from '../../views/plan.ts';
-import { oneLine } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['check'],

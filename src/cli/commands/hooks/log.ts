@@ -1,8 +1,8 @@
 // `windlass hooks log`: prints the stored output of a hook phase's last run.
 
+import { oneLine } from '../../../core/escape-text.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
 export const log: Command = {

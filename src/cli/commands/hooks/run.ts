@@ -1,10 +1,10 @@
 // `windlass hooks run` and `windlass stack test`: manually run a hook phase of a deployed stack.
 
+import { oneLine } from '../../../core/escape-text.ts';
 import type { HookPhase } from '../../../core/spec/kinds/hooks.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 import { parseHookPhase } from './parse-phase.ts';
 
 async function runPhase({ io, json, openApp, call }: CommandContext, stack: string, phase: HookPhase): Promise<number> {

@@ -1,8 +1,9 @@
 // `windlass events`: lists events, oldest first, and with `--follow` streams new ones.
+
+import { oneLine } from '../../../core/escape-text.ts';
 import type { StackEvent } from '../../../core/status/event.ts';
 import { type Command, countFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { oneLine } from '../../views/table.ts';
 
 const STYLES = { info: 'dim', warning: 'yellow', error: 'red' } as const;
 

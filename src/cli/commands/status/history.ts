@@ -1,11 +1,12 @@
 // `windlass history`: lists the runs of one or all stacks, newest first.
 
+import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, countFlag } from '../../command.ts';
 import { formatFailedHooks, formatHook } from '../../views/hooks.ts';
-import { formatTable, oneLine } from '../../views/table.ts';
+import { formatTable } from '../../views/table.ts';
 
 export const command: Command = {
   path: ['history'],

@@ -2,6 +2,7 @@
 import { listManifestBlobs, type Manifest } from '../../../core/archive/manifest.ts';
 import { diffFields } from '../../../core/diff/fields.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { formatDiscard, formatUtcMinute } from '../../../core/request/discard.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
@@ -10,14 +11,7 @@ import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import {
-  formatDiscard,
-  formatUtcMinute,
-  isInOverlay,
-  isStoredOutsideDocker,
-  listVolumesToCreate,
-  measureDiscards,
-} from './discards.ts';
+import { isInOverlay, isStoredOutsideDocker, listVolumesToCreate, measureDiscards } from './discards.ts';
 
 export async function describeRestorePlan(
   ctx: OperationContext,

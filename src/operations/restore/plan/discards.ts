@@ -1,10 +1,9 @@
 // Lists and measures the live data that a restore replaces or a purge removes.
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { Generation } from '../../../core/render/variant.ts';
-import { formatSize } from '../../../core/size.ts';
+import type { Discard, ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { getGeneration, NO_GENERATION, stripGenerationPrefix } from '../../../state/data-generations.ts';
-import type { Discard, ReplacedData } from '../../../state/records/discards.ts';
 import type { Dependencies } from '../../dependencies.ts';
 
 type ManifestVolume = Manifest['volumes'][number];
@@ -73,19 +72,3 @@ export async function measureDiscards(
   }
   return discards;
 }
-
-export const formatUtcMinute = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
-
-const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
-  `${kind} ${name}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
-
-export const formatDiscard = (discard: Discard): string =>
-  discard.sinceMs === null
-    ? `${formatName(discard)} is removed with all its data`
-    : `${formatName(discard)} is replaced; data written since ${formatUtcMinute(discard.sinceMs)} is discarded`;
-
-/** Describes the discarded data after the operation has finished. */
-export const formatDiscarded = (discard: Discard): string =>
-  discard.sinceMs === null
-    ? `${formatName(discard)}, all data`
-    : `${formatName(discard)}, data written since ${formatUtcMinute(discard.sinceMs)}`;
