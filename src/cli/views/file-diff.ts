@@ -1,8 +1,8 @@
 // Formats the changed lines of mounted files.
 import type { FileDiff, MountedFilesDiff, WithheldReason } from '../../core/diff/file-diff.ts';
 import { escapeInvisible, oneLine } from '../../core/escape-text.ts';
+import { plural } from '../../core/plural.ts';
 import type { Painter, Style } from '../io.ts';
-import { plural } from './diagnostic.ts';
 
 const WITHHELD: Readonly<Record<WithheldReason, string>> = {
   secret: 'it may be secret',

@@ -502,7 +502,7 @@ shop  True   Succeeded  ${revision}   True     False    0s   up to date with rev
     } as const;
     const text = formatStatuses(
       { ...PLAIN, width: 60 },
-      [{ name, conditions: [ready], applied: null, attempt: null, holds: [] }],
+      [{ name, conditions: [ready], revision: null, holds: [] }],
       5_000,
     );
     expect(text.split('\n')).toHaveLength(2);
