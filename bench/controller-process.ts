@@ -1,9 +1,9 @@
 // Runs a controller for `memory.ts` and prints its memory use as one JSON line. Only the engine is simulated.
 //   node bench/controller-process.ts REPOSITORY STATE-DIRECTORY STACK…
 import { setTimeout as sleep } from 'node:timers/promises';
+import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { HEAP_CHECK_INTERVAL_MS, keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
-import { openDependencies } from '../src/wire.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import { SimWorld } from '../test/sim/docker/world.ts';
 

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type OpenDependencies, openDependencies } from '../src/wire.ts';
+import { type OpenDependencies, openDependencies } from '../src/bootstrap/dependencies.ts';
 
 export const buildComposeFile = (version = 1): string => `services:
   web: &base

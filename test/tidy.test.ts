@@ -22,9 +22,9 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   controller: ['core', 'ports', 'state', 'operations', 'controller', 'engine/observer.ts'],
   app: ['core', 'ports', 'state', 'operations', 'controller', 'engine', 'app'],
   cli: ['core', 'app', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
-  settings: ['core', 'cli/command.ts', 'wire', 'source-settings'],
-  'source-settings': ['core', 'cli/command.ts', 'wire'],
-  wire: ['*'],
+  bootstrap: ['core', 'ports', 'adapters', 'state', 'operations', 'app', 'cli/command.ts', 'bootstrap'],
+  // Settings are parsed before any adapter is loaded.
+  'bootstrap/settings': ['core', 'cli/command.ts', 'bootstrap/options.ts', 'bootstrap/settings'],
   main: ['*'],
 };
 
@@ -110,10 +110,9 @@ describe('source layout', () => {
     expect(violations).toEqual([]);
   });
 
-  it('has no import cycle', () => {
+  it('has no import cycle, type imports included', () => {
     const edges = new Map<string, string[]>();
-    for (const edge of LOCAL_IMPORTS)
-      if (!edge.typeOnly) edges.set(edge.file, [...(edges.get(edge.file) ?? []), edge.path]);
+    for (const edge of LOCAL_IMPORTS) edges.set(edge.file, [...(edges.get(edge.file) ?? []), edge.path]);
     const done = new Set<string>();
     const cycles: string[] = [];
     const visit = (file: string, path: readonly string[]): void => {

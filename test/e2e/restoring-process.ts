@@ -1,6 +1,7 @@
 // Runs or resumes restore ID and prints its number of mutating calls. A TARGET other than STACK runs a recovery.
 // Arguments: STATE URL STACK TARGET ARCHIVE ID [KILL_AT]. The process sends itself SIGKILL before call KILL_AT.
 
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { planRecover } from '../../src/operations/restore/recover/plan-recover.ts';
@@ -9,7 +10,6 @@ import { restore, resumeRestore } from '../../src/operations/restore/restore.ts'
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import type { RecoverPlan } from '../../src/state/records/recover.ts';
 import { State } from '../../src/state/state.ts';
-import { openDependencies } from '../../src/wire.ts';
 
 const [stateDir = '', url = '', stack = '', target = '', archive = '', id = '', killAt = 'Infinity'] =
   process.argv.slice(2);

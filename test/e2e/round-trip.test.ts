@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openDependencies } from '../../src/wire.ts';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { PROGRAM } from '../program.ts';
 import { containersOf, docker, inspect, sleep, until } from './fleet.ts';

@@ -3,6 +3,8 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { dirname, join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
+import type { DependencyOptions } from '../../src/bootstrap/options.ts';
 import { listManifestBlobs } from '../../src/core/archive/manifest.ts';
 import { readArchive, readArchiveBlob } from '../../src/operations/archive/read-archive.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
@@ -11,7 +13,6 @@ import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { listRetainedData } from '../../src/state/data-generations.ts';
-import { type DependencyOptions, type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-sealed';

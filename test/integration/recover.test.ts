@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openSigningKey } from '../../src/adapters/archive/signing.ts';
+import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { backupGroup } from '../../src/operations/backup/backup-group.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { executeRequestOperation, planRequestOperation } from '../../src/operations/requests/request-operation.ts';
-import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { containersOf, docker, Fleet, inspect, sleep } from '../e2e/fleet.ts';
 
 const DB = 'wlt-rec-db';

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import type { Purge } from '../../src/core/spec/kinds/request.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planPurge, purge } from '../../src/operations/requests/purge.ts';
@@ -9,7 +10,6 @@ import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { openDependencies } from '../../src/wire.ts';
 import { containersOf, docker, Fleet, until } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-byreq';

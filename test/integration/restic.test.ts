@@ -6,6 +6,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSyn
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildTarCreateArguments } from '../../src/adapters/payload/tar-command.ts';
+import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { readManifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -13,7 +14,6 @@ import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { buildTar, file, folder, type TarEntrySpec } from '../adapters/payload/tar-builder.ts';
 import { ensureRestic, fakeRestic, makeWorld, type ResticWorld } from '../adapters/restic/real-restic.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';

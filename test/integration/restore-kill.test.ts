@@ -1,9 +1,9 @@
 // Kills a restore or recovery at many points and checks that resuming it never mixes old and new data.
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { getRecoverRecord } from '../../src/operations/restore/recover/recover.ts';
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
-import { openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
 

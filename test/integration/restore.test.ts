@@ -2,6 +2,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -11,7 +12,6 @@ import { restore } from '../../src/operations/restore/restore.ts';
 import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import { listRetainedData } from '../../src/state/data-generations.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
-import { type OpenDependencies, openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-restore';

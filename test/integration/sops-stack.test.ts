@@ -4,11 +4,11 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, expect, it, vi } from 'vitest';
+import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { openDependencies } from '../../src/wire.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { findServerProgram, pathOf } from '../servers.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { run } from '../../../src/adapters/process/run.ts';
-import { openDependencies } from '../../../src/wire.ts';
+import { openDependencies } from '../../../src/bootstrap/dependencies.ts';
 import { PROGRAM } from '../../program.ts';
 import { type CliResult, windlass } from '../fake-terminal.ts';
 import { SigningFixture } from '../signing-fixture.ts';

@@ -1,8 +1,8 @@
 // Tests that `requests` and `doctor` report an unaccepted latest commit, even if a request is otherwise ready.
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { openDependencies } from '../../../src/bootstrap/dependencies.ts';
 import type { AnchorHint } from '../../../src/core/trust/anchor-hint.ts';
-import { openDependencies } from '../../../src/wire.ts';
 import { type CliResult, windlass } from '../fake-terminal.ts';
 import { SigningFixture } from '../signing-fixture.ts';
 

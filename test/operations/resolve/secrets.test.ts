@@ -9,11 +9,11 @@ import { createSopsSecretProvider } from '../../../src/adapters/secrets/sops.ts'
 import { deriveAgeRecipient } from '../../../src/adapters/vault/age.ts';
 import { type EmbeddedVault, openVault } from '../../../src/adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
+import { readBundledApps } from '../../../src/bootstrap/package-files.ts';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Vault } from '../../../src/ports/vault.ts';
-import { readBundledApps } from '../../../src/wire.ts';
 import { sealSops } from '../../adapters/secrets/sops-encoder.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

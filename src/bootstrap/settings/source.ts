@@ -1,8 +1,9 @@
 // Turns a configured source address and ref into the repository and branch to read.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { UsageError } from './cli/command.ts';
-import type { DependencyOptions } from './wire.ts';
+import { UsageError } from '../../cli/command.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+import type { DependencyOptions } from '../options.ts';
 
 /** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */
 export function resolveSource(
@@ -53,4 +54,16 @@ const readFirstLine = (file: string): string => readFileSync(file, 'utf8').split
 export function resolveAddress(url: string): string {
   const remote = /^[a-z][a-z0-9+.-]*:\/\//i.test(url) || (/^[^/\s]+@?[^/\s]*:/.test(url) && !existsSync(url));
   return remote || isAbsolute(url) ? url : resolve(url);
+}
+
+/** The credentials apply only to the repository in windlass.yaml, and must never be sent to another. */
+export function parseAccess(
+  source: NonNullable<Controller['sources']>[number] | undefined,
+): Pick<DependencyOptions, 'access'> {
+  if (!source) return {};
+  const { username } = source;
+  const files = (['passwordFile', 'sshKeyFile', 'knownHostsFile', 'caFile'] as const).flatMap((key) =>
+    source[key] === undefined ? [] : [[key, resolve(source[key])]],
+  );
+  return { access: { ...(username === undefined ? {} : { username }), ...Object.fromEntries(files) } };
 }

@@ -1,0 +1,118 @@
+// The composition root: creates the adapters and assembles them into the dependencies of all operations.
+
+import { mkdirSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { resolve } from 'node:path';
+import { RealClock } from '../adapters/clock/real-clock.ts';
+import { cleanScratchPeriodically } from '../adapters/files/scratch-folders.ts';
+import { lookupDnsRecords } from '../adapters/http/dns-lookup.ts';
+import { sendHttpRequest } from '../adapters/http/http-call.ts';
+import { redactor } from '../adapters/process/redact.ts';
+import { openLedger } from '../adapters/sqlite/ledger.ts';
+import { openStore } from '../adapters/sqlite/store.ts';
+import { Fault } from '../core/fault.ts';
+import { TRUSTED_KEYS } from '../operations/archive/catalog.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
+import { storedOverlay } from '../operations/overlay/setting.ts';
+import { SOURCE_KEY } from '../operations/source/accept-revision.ts';
+import type { SourceSpec } from '../ports/source.ts';
+import { State } from '../state/state.ts';
+import { openArchiveBackend } from './archives.ts';
+import { hasEnded, OWNER } from './lease-owner.ts';
+import { openLocalNode } from './node.ts';
+import type { DependencyOptions } from './options.ts';
+import { readBundledApps, readVersion } from './package-files.ts';
+import { openSecrets } from './secrets.ts';
+import { openConfiguredSource } from './source.ts';
+import { createTrustConfig } from './trust.ts';
+
+export interface OpenDependencies extends Dependencies {
+  /** Throws PATH_NOT_SHARED in a container whose state or overlay directory the engine sees differently. */
+  checkSharedPaths(): Promise<void>;
+  close(): Promise<void>;
+}
+
+const SETTLE_MS = 10_000;
+const SETTLE_SAMPLES = 3;
+const PRUNE_LIMIT = 0.3;
+const CONCURRENCY = 4;
+const TIMEOUT_MS = 10 * 60_000;
+
+/** Throws a Fault for an unusable state directory. The engine and the source are not contacted until they are used. */
+export async function openDependencies(options: DependencyOptions): Promise<OpenDependencies> {
+  const stateDir = resolve(options.stateDir);
+  createStateDir(stateDir);
+  const clock = new RealClock();
+  const store = openStore({ directory: stateDir });
+  const state = new State(store);
+  const overlay = options.overlay === undefined ? storedOverlay(store) : options.overlay;
+  const node = openLocalNode(options, { state: stateDir, overlay }, clock);
+  const { source, close: closeSource } = openConfiguredSource(
+    options,
+    stateDir,
+    clock,
+    store.value(SOURCE_KEY) as SourceSpec | undefined,
+  );
+  const secrets = openSecrets(options, stateDir, clock, source);
+  const { anchor } = options.trust ?? {};
+  const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
+  const archives = openArchiveBackend(
+    stateDir,
+    options.archives ?? {},
+    { secret: secrets.resolveSetting, env: process.env, redactor },
+    () => (store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? [],
+  );
+  const stopCleaningScratch = cleanScratchPeriodically(stateDir);
+  return {
+    clock,
+    store,
+    state,
+    ...secrets.ports,
+    ...node.ports,
+    checkSharedPaths: node.checkSharedPaths,
+    net: { http: sendHttpRequest, lookup: lookupDnsRecords },
+    archives,
+    trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
+    source,
+    redact: (text) => redactor.redact(text),
+    hide: (value) => redactor.add(value),
+    settings: {
+      stateDir,
+      settleMs: options.settleMs ?? SETTLE_MS,
+      settleSamples: options.settleSamples ?? SETTLE_SAMPLES,
+      pruneLimit: options.pruneLimit ?? PRUNE_LIMIT,
+      concurrency: options.concurrency ?? CONCURRENCY,
+      timeoutMs: options.timeoutMs ?? TIMEOUT_MS,
+      windows: options.windows ?? [],
+      version: readVersion(),
+      nodes: { ...options.nodes, local: { hostname: hostname(), ...options.nodes?.['local'] } },
+      bundled: readBundledApps(),
+      owner: OWNER,
+      hasEnded,
+    },
+    async close() {
+      stopCleaningScratch();
+      // An unreachable store must not prevent the exit. This writer's record there expires on its own.
+      await archives.store.close().catch(() => {});
+      await closeSource();
+      ledger?.close();
+      await node.close();
+      secrets.close();
+      store.close();
+    },
+  };
+}
+
+function createStateDir(stateDir: string): void {
+  // A recursive mkdir below /proc never returns.
+  if (/^\/(proc|sys|dev)(\/|$)/.test(stateDir))
+    throw new Fault(
+      'USAGE',
+      `cannot use ${stateDir} as the state directory: choose a path outside /proc, /sys and /dev`,
+    );
+  try {
+    mkdirSync(stateDir, { recursive: true, mode: 0o700 });
+  } catch (cause) {
+    throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
+  }
+}

@@ -1,0 +1,53 @@
+// Creates the adapters of the local node.
+
+import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
+import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
+import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
+import { LocalHostFiles } from '../adapters/files/host-files.ts';
+import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
+import { ProjectFolders } from '../adapters/files/project-folder.ts';
+import { openPayloads } from '../adapters/payload/payloads.ts';
+import { redactor } from '../adapters/process/redact.ts';
+import { run, spawnStream } from '../adapters/process/run.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodePorts } from '../ports/node.ts';
+import { OWNER } from './lease-owner.ts';
+import type { DependencyOptions } from './options.ts';
+
+export interface OpenNode {
+  readonly ports: NodePorts;
+  checkSharedPaths(): Promise<void>;
+  close(): Promise<void>;
+}
+
+export function openLocalNode(
+  options: DependencyOptions,
+  directories: { readonly state: string; readonly overlay: string | null },
+  clock: Clock,
+): OpenNode {
+  const host = options.host ? { host: options.host } : {};
+  const engine = openDockerEngine({ ...host, run, clock, redact: (text) => redactor.redact(text) });
+  const jobs = openJobRunner({ ...host, clock });
+  const helperImage = options.archives?.helperImage ?? null;
+  const payloads = openPayloads({ ...host, programs: { run, spawnStream }, helperImage, owner: OWNER });
+  const checkSharedPaths = createSharedPathCheck(options.host, directories);
+  return {
+    ports: {
+      engine: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
+      jobs,
+      payloads,
+      plaintextFiles: localPlaintextFiles,
+      files: new ProjectFolders(directories.state),
+      hostFiles: new LocalHostFiles(directories.overlay, [
+        ...(options.envFileDirectories ?? []),
+        ...(options.secrets?.directory ? [options.secrets.directory] : []),
+      ]),
+    },
+    checkSharedPaths,
+    async close() {
+      jobs.close();
+      payloads.close();
+      await engine.close();
+    },
+  };
+}

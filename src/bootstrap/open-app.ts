@@ -1,0 +1,75 @@
+// Opens the application for one command. The heavy modules are loaded only after the settings have proved valid.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Flags, type OpenedApp, type RequiredResources, UsageError } from '../cli/command.ts';
+import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
+import type { SourceSpec } from '../ports/source.ts';
+import { loadSettings } from './settings/load.ts';
+import { findEnclosingClone } from './settings/source.ts';
+
+/**
+ * Opens the repository and state directory that a command works on. Throws UsageError, or a Fault for an unusable state
+ * directory.
+ */
+export async function openApp(
+  flags: Flags,
+  needs: RequiredResources,
+  checksPaths: boolean,
+  warn: (line: string) => void,
+): Promise<OpenedApp> {
+  const detached = needs === 'scratch' || needs === 'snapshot';
+  const snapshot: 'worktree' | 'commit' = flags['worktree'] ? 'worktree' : 'commit';
+  let settings = await loadSettings(flags, { detached });
+  // A configured remote has no working tree, so --worktree means the checkout that contains the working directory.
+  const wantsCheckout = snapshot === 'worktree' && !flags['source'] && !/^(\/|file:)/.test(settings.source?.url ?? '');
+  if (detached && (settings.source === null || wantsCheckout))
+    settings = await loadSettings(
+      { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
+      { detached },
+    );
+  const { source, unsupported, pollMs, intervalMs, ...configured } = settings;
+  if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
+  if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
+  const [{ openDependencies }, { App }, { SOURCE_KEY }] = await Promise.all([
+    import('./dependencies.ts'),
+    import('../app/app.ts'),
+    import('../operations/source/accept-revision.ts'),
+  ]);
+  // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
+  // repository.
+  const isScratch = detached && flags['state'] === undefined;
+  if (isScratch) await (await import('../adapters/files/scratch-folders.ts')).cleanTemporaryScratch(tmpdir());
+  const scratch = isScratch ? mkdtempSync(join(tmpdir(), 'windlass-')) : null;
+  const options = {
+    ...configured,
+    stateDir: scratch ?? configured.stateDir,
+    ...(needs === 'snapshot' ? { snapshot } : {}),
+  };
+  // This placeholder is never fetched. It allows opening the state, which records the real source.
+  const placeholder: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
+  let deps = await openDependencies({ ...options, source: source ?? placeholder });
+  if (source === null) {
+    const storedSource = deps.store.value(SOURCE_KEY) as SourceSpec | undefined;
+    if (storedSource) {
+      await deps.close();
+      deps = await openDependencies({ ...options, source: storedSource });
+    } else deps = { ...deps, source: createUnconfiguredSource(placeholder.name) };
+  }
+  if (checksPaths)
+    await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
+      // The command reports an unreachable engine itself, and the check runs again before the first deploy.
+      if (error.code !== 'PATH_NOT_SHARED') return;
+      await deps.close();
+      throw error;
+    });
+  return {
+    app: new App(deps),
+    ...(pollMs === undefined ? {} : { pollMs }),
+    ...(intervalMs === undefined ? {} : { intervalMs }),
+    async close() {
+      await deps.close();
+      if (scratch) rmSync(scratch, { recursive: true, force: true });
+    },
+  };
+}

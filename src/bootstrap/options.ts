@@ -1,0 +1,66 @@
+// The settings from which the dependencies are created.
+import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
+import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
+import type { StoreLocation } from '../core/archive/store-config.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
+import type { SourceSpec } from '../ports/source.ts';
+import type { TrustConfig } from '../ports/trust-config.ts';
+
+export interface DependencyOptions {
+  /** The directory is created with mode 0700 if it is missing. */
+  readonly stateDir: string;
+  readonly source: SourceSpec;
+  /** Reads one commit or the working tree through a temporary mirror, and leaves the state directory's mirror alone. */
+  readonly snapshot?: 'commit' | 'worktree';
+  /** The credentials for a private repository. */
+  readonly access?: SourceAccess;
+  /** The engine's address. By default it is found the way the Docker CLI finds it. */
+  readonly host?: string;
+  readonly settleMs?: number;
+  readonly settleSamples?: number;
+  readonly pruneLimit?: number;
+  readonly concurrency?: number;
+  readonly timeoutMs?: number;
+  readonly windows?: Dependencies['settings']['windows'];
+  /** Default: embedded in the state directory. */
+  readonly vault?:
+    | { readonly kind: 'embedded'; readonly identityFile?: string }
+    | {
+        readonly kind: 'openbao';
+        readonly address: string;
+        readonly mount: string;
+        readonly prefix: string;
+        /** The age key that decrypts SOPS files. Default: `age.key` in the state directory. */
+        readonly identityFile?: string;
+        /** Default: the token in `WINDLASS_VAULT_TOKEN`. */
+        readonly tokenFile?: string;
+      };
+  /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, and the directory for `ref+file`. */
+  readonly secrets?: { readonly environment?: readonly string[]; readonly directory?: string };
+  /** An absolute path, or null for no overlay. Default: the overlay stored in the state. */
+  readonly overlay?: string | null;
+  /** Where an absolute `env_file` may be, besides the overlay and `secrets.directory`. */
+  readonly envFileDirectories?: readonly string[];
+  readonly nodes?: Dependencies['settings']['nodes'];
+  readonly trust?: TrustOptions;
+  readonly archives?: ArchiveOptions;
+}
+
+export interface ArchiveOptions {
+  /** Default: `archives` in the state directory. */
+  readonly place?: StoreLocation;
+  /** The secondary stores that receive a copy of each archive. */
+  readonly replicas?: readonly { readonly name: string; readonly place: StoreLocation }[];
+  readonly helperImage?: string;
+  readonly recipients?: readonly string[];
+  /** The base64 public keys of other controllers whose archives are trusted. */
+  readonly trustedKeys?: readonly string[];
+  /** Default: there is no restic repository. */
+  readonly restic?: Pick<ResticRepositoryOptions, 'repository' | 'passwordFile' | 'environmentFile'>;
+}
+
+export interface TrustOptions extends Pick<TrustConfig, 'deploy' | 'anchor'> {
+  readonly allowedSignersFile?: string;
+  readonly keyringFile?: string;
+  readonly revokedFile?: string;
+}

@@ -1,0 +1,34 @@
+// Reads the files that ship with Windlass: its version and the app catalog.
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const MAX_BUNDLED_FILE_BYTES = 256 * 1024;
+
+export function readVersion(): string {
+  const text = readFileSync(join(findPackageRoot(), 'package.json'), 'utf8');
+  return (JSON.parse(text) as { readonly version: string }).version;
+}
+
+/** Reads the app catalog that ships with Windlass: the small text files below `apps/`. */
+export function readBundledApps(): Readonly<Record<string, string>> {
+  const root = join(findPackageRoot(), 'apps');
+  const texts: Record<string, string> = {};
+  if (!existsSync(root)) return texts;
+  for (const path of readdirSync(root, { recursive: true, encoding: 'utf8' })) {
+    const file = join(root, path);
+    const stats = statSync(file);
+    if (stats.isFile() && stats.size <= MAX_BUNDLED_FILE_BYTES) texts[path] = readFileSync(file, 'utf8');
+  }
+  return texts;
+}
+
+/** Searches upwards, because this module lies at another depth in a bundle than in src/ and dist/. */
+function findPackageRoot(): string {
+  const start = dirname(fileURLToPath(import.meta.url));
+  for (let directory = start; ; directory = dirname(directory)) {
+    if (existsSync(join(directory, 'package.json'))) return directory;
+    if (dirname(directory) === directory)
+      throw new Error(`cannot find package.json above ${start}: reinstall Windlass`);
+  }
+}

@@ -1,0 +1,79 @@
+// Opens the vault and the other providers of secrets.
+
+import { redactor } from '../adapters/process/redact.ts';
+import { createEnvSecretProvider } from '../adapters/secrets/env.ts';
+import { createFileSecretProvider } from '../adapters/secrets/file.ts';
+import { createSopsSecretProvider } from '../adapters/secrets/sops.ts';
+import { sopsFiles } from '../adapters/secrets/sops-decrypt.ts';
+import { createAgeEnvelope } from '../adapters/vault/age.ts';
+import { openVault } from '../adapters/vault/embedded.ts';
+import { openAgeIdentity } from '../adapters/vault/identity.ts';
+import { openKv2 } from '../adapters/vault/kv2.ts';
+import { readToken } from '../adapters/vault/token.ts';
+import { Fault } from '../core/fault.ts';
+import { parseRef } from '../core/spec/ref.ts';
+import type { Dependencies } from '../operations/dependencies.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Source } from '../ports/source.ts';
+import type { DependencyOptions } from './options.ts';
+
+export interface OpenSecrets {
+  readonly ports: Pick<Dependencies, 'vault' | 'envelope' | 'providers'>;
+  /** Resolves a secret reference in windlass.yaml. It is never used for references from the repository. */
+  resolveSetting(reference: string): Promise<string>;
+  close(): void;
+}
+
+export function openSecrets(options: DependencyOptions, stateDir: string, clock: Clock, source: Source): OpenSecrets {
+  const key = process.env['WINDLASS_AGE_KEY'];
+  const vaultOptions = options.vault ?? { kind: 'embedded' };
+  const identity = openAgeIdentity({
+    directory: stateDir,
+    redactor,
+    key: key || undefined,
+    file: vaultOptions.identityFile,
+  });
+  const embedded =
+    vaultOptions.kind === 'embedded' ? openVault({ directory: stateDir, identity, clock, redactor }) : null;
+  const vault =
+    vaultOptions.kind === 'embedded'
+      ? embedded
+      : openKv2({
+          ...vaultOptions,
+          clock,
+          redactor,
+          token: () => readToken(vaultOptions.tokenFile, process.env['WINDLASS_VAULT_TOKEN']),
+        });
+  const env = createEnvSecretProvider({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
+  const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
+  const file = createFileSecretProvider({ directory: options.secrets?.directory ?? null, redactor });
+  const resolveSetting = async (text: string): Promise<string> => {
+    const ref = parseRef(text);
+    const emptyListing = { commit: '', entries: [], trees: new Map() };
+    const found =
+      ref?.scheme === 'vault'
+        ? await vault?.find(ref.path, ['fleet'])
+        : ref?.scheme === 'env'
+          ? await env.read(ref.path, emptyListing)
+          : ref?.scheme === 'file'
+            ? await file.read(ref.path, emptyListing)
+            : null;
+    if (!found) throw new Fault('SECRET_REFUSED', `windlass.yaml refers to the secret ${text}, which has no value`);
+    redactor.add(found);
+    return found;
+  };
+  return {
+    ports: {
+      vault,
+      envelope: createAgeEnvelope(identity),
+      providers: {
+        env,
+        file,
+        sops: createSopsSecretProvider({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
+        sopsFiles: sopsFiles(sopsKeys),
+      },
+    },
+    resolveSetting,
+    close: () => embedded?.close(),
+  };
+}

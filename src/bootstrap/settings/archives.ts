@@ -1,0 +1,60 @@
+// Parses the archive settings of windlass.yaml.
+import { resolve } from 'node:path';
+import { UsageError } from '../../cli/command.ts';
+import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from '../../core/archive/store-config.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+import type { ArchiveOptions, DependencyOptions } from '../options.ts';
+
+export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
+  const { helperImage, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
+  const place = parseStore(main, 'archives');
+  const names = new Set<string>();
+  for (const { name } of replicas) {
+    if (names.has(name)) throw new UsageError(`windlass.yaml: archives.replicas has two replicas named ${name}`);
+    names.add(name);
+  }
+  return {
+    archives: {
+      ...(restic ? { restic: parseRestic(restic) } : {}),
+      ...(place.kind === 'dir' && place.directory === null ? {} : { place }),
+      ...(replicas.length === 0
+        ? {}
+        : {
+            replicas: replicas.map(({ name, ...store }) => ({
+              name,
+              place: parseStore(store, `archives.replicas.${name}`),
+            })),
+          }),
+      ...(helperImage ? { helperImage } : {}),
+      ...(recipients ? { recipients } : {}),
+      ...(trustedKeys ? { trustedKeys } : {}),
+    },
+  };
+}
+
+/** Like all paths in windlass.yaml, these are relative to the working directory. */
+function parseStore(store: ArchiveStoreConfig, field: string): StoreLocation {
+  const paths = ['directory', 'caFile', 'credentialsFile', 'sshKeyFile', 'knownHostsFile'] as const;
+  const absolute = Object.fromEntries(
+    paths.flatMap((key) => (store[key] === undefined ? [] : [[key, resolve(store[key])]])),
+  );
+  const place = parseStoreLocation({ ...store, ...absolute }, field);
+  if ('error' in place) throw new UsageError(`windlass.yaml: ${place.error}`);
+  if (field !== 'archives' && place.kind === 'dir' && place.directory === null)
+    throw new UsageError(`windlass.yaml: ${field}.directory is missing: set it to the replica's folder`);
+  return place;
+}
+
+function parseRestic({
+  repository,
+  passwordFile,
+  environmentFile,
+}: NonNullable<NonNullable<Controller['archives']>['restic']>): NonNullable<ArchiveOptions['restic']> {
+  // Addresses such as `sftp:…` are passed to restic unchanged. An address without a scheme is a local folder.
+  const isFolder = !/^[a-z0-9]+:/.test(repository);
+  return {
+    repository: isFolder ? resolve(repository) : repository,
+    passwordFile: resolve(passwordFile),
+    ...(environmentFile === undefined ? {} : { environmentFile: resolve(environmentFile) }),
+  };
+}

@@ -1,0 +1,33 @@
+// Reads windlass.yaml and validates it against its schema.
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
+import { UsageError } from '../../cli/command.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+
+const MAX_CONFIG_BYTES = 1024 * 1024;
+
+export class InvalidConfig extends Error {
+  override readonly name = 'InvalidConfig';
+  readonly diagnostics: readonly unknown[];
+  constructor(diagnostics: readonly unknown[]) {
+    super('the controller configuration is invalid');
+    this.diagnostics = diagnostics;
+  }
+}
+
+export async function readConfigFile(path: string | undefined): Promise<Controller | null> {
+  const file = path ?? 'windlass.yaml';
+  if (!existsSync(file)) {
+    if (path === undefined) return null;
+    throw new UsageError(`the configuration file ${file} does not exist`);
+  }
+  if (statSync(file).size > MAX_CONFIG_BYTES)
+    throw new UsageError(`the configuration file ${file} is too large: the limit is 1 MiB`);
+  const { checkText } = await import('../../core/spec/validate/check-document.ts');
+  const text = readFileSync(file, 'utf8');
+  const checked = checkText('Controller', basename(file), text);
+  if (checked.value !== null) return checked.value;
+  // A diagnostic must not quote the token in a URL.
+  const masked = text.replace(/(?<=https?:\/\/)[^\s/]+(?=@)/gi, (login) => login.replace(/\w/g, 'x'));
+  throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
+}

@@ -1,0 +1,104 @@
+// Loads the settings of a command. Flags override the environment, which overrides windlass.yaml and the defaults.
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { durationFlag, type Flags, textFlag, UsageError } from '../../cli/command.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
+import type { DependencyOptions } from '../options.ts';
+import { parseArchives } from './archives.ts';
+import { readConfigFile } from './config-file.ts';
+import { parseOptionalDuration } from './duration.ts';
+import { parseNodes } from './nodes.ts';
+import { parseAccess, resolveAddress, resolveSource } from './source.ts';
+import { parseTrust } from './trust.ts';
+import { parseVault } from './vault.ts';
+
+export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
+  /** Null if no source is configured. */
+  readonly source: DependencyOptions['source'] | null;
+  readonly pollMs?: number;
+  readonly intervalMs?: number;
+  /** The settings in windlass.yaml that this version does not support. */
+  readonly unsupported: readonly string[];
+}
+
+/** With `detached`, a local clone may have a detached HEAD, as is usual in CI. Throws UsageError or InvalidConfig. */
+export async function loadSettings(flags: Flags, { detached = false } = {}): Promise<LoadedSettings> {
+  const config = await readConfigFile(textFlag(flags, 'config'));
+  const declared = config?.sources?.[0];
+  const sourceOverride = textFlag(flags, 'source') ?? (process.env['WINDLASS_SOURCE'] || undefined);
+  const url = sourceOverride ?? declared?.url;
+  // The ref in windlass.yaml applies only to the repository configured there.
+  const ref = textFlag(flags, 'ref') ?? (sourceOverride === undefined ? declared?.ref : undefined);
+  const state = textFlag(flags, 'state') ?? (process.env['WINDLASS_STATE'] || undefined) ?? config?.state;
+  const settleMs =
+    flags['settle'] === undefined ? parseOptionalDuration(config?.reconcile?.settle) : durationFlag(flags, 'settle', 0);
+  const host = textFlag(flags, 'host') ?? config?.nodes?.['local']?.host;
+  const { concurrency, pruneLimit, interval, timeout, windows = [] } = config?.reconcile ?? {};
+  const timeoutMs = parseOptionalDuration(timeout);
+  const pollMs = parseOptionalDuration(declared?.poll);
+  const intervalMs = parseOptionalDuration(interval);
+  return {
+    stateDir: resolveStateDir(state),
+    source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
+    ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseAccess(declared) : {}),
+    ...(host ? { host } : {}),
+    ...(settleMs === undefined ? {} : { settleMs }),
+    ...(concurrency === undefined ? {} : { concurrency }),
+    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+    windows: windows.map(parseWindow),
+    ...(pruneLimit === undefined ? {} : { pruneLimit: pruneLimit / 100 }),
+    ...(pollMs === undefined ? {} : { pollMs }),
+    ...(intervalMs === undefined ? {} : { intervalMs }),
+    nodes: parseNodes(config),
+    ...parseTrust(config),
+    ...parseArchives(config),
+    ...parseVault(config),
+    ...parseOverlay(flags, config),
+    envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
+    unsupported: listUnsupported(config),
+  };
+}
+
+function parseOverlay(flags: Flags, config: Controller | null): Pick<DependencyOptions, 'overlay'> {
+  const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? config?.overlay;
+  if (overlay === undefined) return {};
+  if (overlay === '') throw new UsageError('--overlay is empty: name a directory, or `none` to stop using one');
+  return { overlay: overlay === 'none' ? null : resolve(overlay) };
+}
+
+function listUnsupported(config: Controller | null): readonly string[] {
+  if (!config) return [];
+  const { sources = [], nodes = {}, vault } = config;
+  return [
+    ...(sources.length > 1 ? ['sources after the first'] : []),
+    ...Object.keys(nodes)
+      .filter((name) => name !== 'local')
+      .map((name) => `nodes.${name}`),
+    ...(vault?.kind === 'openbao'
+      ? []
+      : (['address', 'mount', 'prefix', 'tokenFile'] as const)
+          .filter((key) => vault?.[key] !== undefined)
+          .map((key) => `vault.${key} without vault.kind: openbao`)),
+    ...(vault?.kind === 'sops' ? ['vault.kind: sops (ref+sops works with each kind)'] : []),
+    ...(['api', 'notify'] as const).filter((key) => config[key] !== undefined),
+  ];
+}
+
+function parseWindow(
+  { allow, duration: length, timezone = 'UTC' }: NonNullable<NonNullable<Controller['reconcile']>['windows']>[number],
+  index: number,
+): DeployWindow {
+  const window = { allow, durationMs: parseOptionalDuration(length) ?? 0, timezone };
+  const problem = validateWindow(window);
+  if (problem !== null) throw new UsageError(`windlass.yaml: reconcile.windows[${index}]: ${problem}`);
+  return window;
+}
+
+function resolveStateDir(path: string | undefined): string {
+  // An unset variable in a script must not fall back to the state of a production controller.
+  if (path === '') throw new UsageError('--state is empty: name a directory');
+  if (path) return resolve(path);
+  if (process.getuid?.() === 0) return '/var/lib/windlass';
+  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'windlass');
+}

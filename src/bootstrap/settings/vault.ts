@@ -1,0 +1,27 @@
+// Parses the vault and secret settings of windlass.yaml.
+import { resolve } from 'node:path';
+import { UsageError } from '../../cli/command.ts';
+import type { Controller } from '../../core/spec/kinds/controller.ts';
+import type { DependencyOptions } from '../options.ts';
+
+export function parseVault(config: Controller | null): Pick<DependencyOptions, 'vault' | 'secrets'> {
+  const { vault, secrets } = config ?? {};
+  const { environment, directory } = secrets ?? {};
+  const providers = secrets
+    ? {
+        secrets: {
+          ...(environment ? { environment } : {}),
+          ...(directory === undefined ? {} : { directory: resolve(directory) }),
+        },
+      }
+    : {};
+  const file = vault?.identityFile === undefined ? {} : { identityFile: resolve(vault.identityFile) };
+  if (vault?.kind !== 'openbao') return { ...providers, vault: { kind: 'embedded', ...file } };
+  const { address, tokenFile, mount = 'secret', prefix = 'windlass' } = vault;
+  if (address === undefined)
+    throw new UsageError(
+      'windlass.yaml: vault.kind: openbao requires vault.address\n  help     set it to the URL of the vault',
+    );
+  const token = tokenFile === undefined ? {} : { tokenFile: resolve(tokenFile) };
+  return { ...providers, vault: { kind: 'openbao', address, mount, prefix, ...file, ...token } };
+}

@@ -1,0 +1,41 @@
+// Opens the git source with its mirror and credentials.
+
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
+import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
+import { openSource } from '../adapters/git/git-source.ts';
+import { run, spawnStream } from '../adapters/process/run.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Source, SourceSpec } from '../ports/source.ts';
+import type { DependencyOptions } from './options.ts';
+
+export function openConfiguredSource(
+  options: DependencyOptions,
+  stateDir: string,
+  clock: Clock,
+  lastAccepted: SourceSpec | undefined,
+): { readonly source: Source; close(): Promise<void> } {
+  const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
+  const source = openSource({
+    spec: options.source,
+    mirrorDir,
+    ...(options.snapshot ? { snapshot: options.snapshot } : { anchorRef: options.trust?.anchor?.ref }),
+    lastAccepted,
+    clock,
+    programs: { run, spawnStream },
+    tags: Boolean(options.trust?.anchor),
+    credentials: createCredentialReader(options.access ?? {}, process.env),
+    network: {
+      ...readNetworkEnvironment(),
+      ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
+    },
+  });
+  return {
+    source,
+    async close() {
+      await source.close();
+      if (options.snapshot) rmSync(mirrorDir, { recursive: true, force: true });
+    },
+  };
+}
