@@ -9,7 +9,7 @@ import { AUTHORISATION_CODES } from '../../src/core/trust/authorisation-codes.ts
 import { SIGNATURE_REASONS } from '../../src/core/trust/signature/signature-reasons.ts';
 import { code, table } from './markdown.ts';
 
-const RETRY_LABELS: Readonly<Record<RetryClass, string>> = { retry: 'automatic', wait: 'waits', person: 'manual' };
+const RETRY_LABELS: Readonly<Record<RetryClass, string>> = { retry: 'automatic', wait: 'waits', manual: 'manual' };
 
 const renderCodes = (entries: Readonly<Record<string, string | { readonly help: string }>>): string =>
   table(

@@ -1,10 +1,10 @@
 // Fault, the error for failures of the engine, git, disk or vault, and the retry class and help of each code.
 
 /**
- * How a failure is retried: `retry` automatically with backoff, `wait` when a dependency changes, and `person` only
+ * How a failure is retried: `retry` automatically with backoff, `wait` when a dependency changes, and `manual` only
  * after the operator acts.
  */
-export type RetryClass = 'retry' | 'wait' | 'person';
+export type RetryClass = 'retry' | 'wait' | 'manual';
 
 interface FaultDefinition {
   readonly retry: RetryClass;
@@ -17,11 +17,11 @@ export const FAULTS = {
     help: 'check that the Docker engine is running and that you may open its socket; `windlass doctor` tests both',
   },
   ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
-  ENGINE_TOO_OLD: { retry: 'person', help: 'upgrade the Docker engine, or remove the unsupported option' },
+  ENGINE_TOO_OLD: { retry: 'manual', help: 'upgrade the Docker engine, or remove the unsupported option' },
   ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },
-  COMPOSE_MISSING: { retry: 'person', help: 'install the Docker Compose plugin, version 2.40 or newer' },
+  COMPOSE_MISSING: { retry: 'manual', help: 'install the Docker Compose plugin, version 2.40 or newer' },
   COMPOSE_INVALID: {
-    retry: 'person',
+    retry: 'manual',
     help: 'correct the Compose file; `docker compose config` in its folder shows the same message',
   },
   COMPOSE_FAILED: {
@@ -38,7 +38,7 @@ export const FAULTS = {
   PORT_TAKEN: { retry: 'retry', help: 'free the port or publish another one' },
   NAME_TAKEN: { retry: 'retry', help: 'change or remove `container_name` in one of the services' },
   VOLUME_CHANGED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the definition of a volume with data changed; give the new volume another name, or move the data with a request',
   },
   FILE_IN_THE_WAY: {
@@ -46,20 +46,20 @@ export const FAULTS = {
     help: 'choose a version with `windlass resolve STACK [FILE...] --keep service|git`; a copy of the changed file is saved either way',
   },
   FILE_REWRITTEN: {
-    retry: 'person',
+    retry: 'manual',
     help: 'set `x-windlass: { onFileChange: ignore }` on the service, or make it write elsewhere',
   },
   DATA_LEFT_BEHIND: {
-    retry: 'person',
+    retry: 'manual',
     help: 'move the folder back in git, or stop the stack and move the data manually; a running service would keep writing to the old location',
   },
   DATA_NOT_ADOPTED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'to use the data where it is, pass the root of the old checkout as `--overlay DIR`, or mount it by its absolute path. To move it, run `docker compose stop` in the old folder first. To start without it, run `docker compose down` there',
   },
   HOST_FILE_UNREADABLE: { retry: 'retry', help: 'check that the user who runs Windlass may read the path' },
   HOST_FILE_REFUSED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'use a regular file in the overlay, or add its directory to `envFileDirectories` in windlass.yaml',
   },
   OVERLAY_UNAVAILABLE: {
@@ -67,12 +67,12 @@ export const FAULTS = {
     help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the directory with a .keep file in it',
   },
   OVERLAY_CONFLICT: {
-    retry: 'person',
+    retry: 'manual',
     help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',
   },
-  NETWORK_CONFLICT: { retry: 'person', help: 'remove the manually created network, or declare it as external' },
+  NETWORK_CONFLICT: { retry: 'manual', help: 'remove the manually created network, or declare it as external' },
   PROJECT_CONFLICT: {
-    retry: 'person',
+    retry: 'manual',
     help: 'set `adopt: true` on the stack to take over the project, or rename the stack',
   },
   SERVICE_UNHEALTHY: { retry: 'retry', help: "check the service's logs" },
@@ -84,42 +84,42 @@ export const FAULTS = {
   },
   DEPENDENCY_NOT_READY: { retry: 'wait', help: 'the stack is reconciled automatically once its dependency is ready' },
   GIT_UNREACHABLE: { retry: 'retry', help: 'check the address, the network and the credentials of the source' },
-  GIT_AUTH: { retry: 'person', help: 'correct the credentials of the source' },
-  GIT_REF_MISSING: { retry: 'person', help: 'create the branch or correct `ref`' },
+  GIT_AUTH: { retry: 'manual', help: 'correct the credentials of the source' },
+  GIT_REF_MISSING: { retry: 'manual', help: 'create the branch or correct `ref`' },
   GIT_OBJECT_MISSING: { retry: 'retry', help: 'the repository lacks an object; fetch again or repair the repository' },
-  GIT_TOO_LARGE: { retry: 'person', help: 'reduce the size to below the limit given above' },
+  GIT_TOO_LARGE: { retry: 'manual', help: 'reduce the size to below the limit given above' },
   GIT_REFUSED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the repository contains something that Windlass does not support; fix the item named above',
   },
   NOT_VERIFIED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'sign the commit with a key that may deploy. For an older commit under `trust.deploy: all`, review it, push a signed commit on top and run `windlass trust accept TIP`. The last verified commit keeps running',
   },
-  HISTORY_REWRITTEN: { retry: 'person', help: 'check who rewrote the branch, then run `windlass trust accept TIP`' },
-  TREE_REFUSED: { retry: 'person', help: 'rename or remove the file named above' },
+  HISTORY_REWRITTEN: { retry: 'manual', help: 'check who rewrote the branch, then run `windlass trust accept TIP`' },
+  TREE_REFUSED: { retry: 'manual', help: 'rename or remove the file named above' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
   PATH_NOT_SHARED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'bind-mount a host directory at the same path in the container (`-v DIR:DIR`) and name it with --state or --overlay; if the current directory holds data, copy it there before you remove the container',
   },
   STATE_CORRUPT: {
-    retry: 'person',
+    retry: 'manual',
     help: 'restore that file from a backup, or move it away with its -wal and -shm files to start afresh; never restore an older ledger.db. Keep the rest of the state directory: it holds the vault, archives and mounted folders',
   },
-  STATE_TOO_NEW: { retry: 'person', help: 'the state directory was written by a newer Windlass; use that version' },
+  STATE_TOO_NEW: { retry: 'manual', help: 'the state directory was written by a newer Windlass; use that version' },
   LOCK_HELD: { retry: 'retry', help: 'wait for the other run, or run `windlass unlock` if its process has exited' },
   PLAN_STALE: {
-    retry: 'person',
+    retry: 'manual',
     help: 'create a new plan; the source or the running stacks changed since this one was saved',
   },
-  PRUNE_GUARD: { retry: 'person', help: 'review the list, then run `windlass prune --confirm DIGEST`' },
+  PRUNE_GUARD: { retry: 'manual', help: 'review the list, then run `windlass prune --confirm DIGEST`' },
   CANCELLED: { retry: 'retry', help: 'run the same command again: finished work is not repeated' },
   VAULT_KEY_WRONG: {
-    retry: 'person',
+    retry: 'manual',
     help: "provide the age key that encrypted this data (age.key in the state directory, WINDLASS_AGE_KEY or `vault.identityFile`). On a replacement host, that is the old controller's key. If a vault.db was already created there with another key and holds nothing you need, move it away first",
   },
-  VAULT_KEY_EXPOSED: { retry: 'person', help: 'chmod 600 the key file, and check who could have read it' },
+  VAULT_KEY_EXPOSED: { retry: 'manual', help: 'chmod 600 the key file, and check who could have read it' },
   VAULT_UNREACHABLE: {
     retry: 'retry',
     help: "check the vault's address and health; deploys wait until it is reachable",
@@ -129,24 +129,24 @@ export const FAULTS = {
     help: "grant access to the controller's token, or replace the token; deploys wait until then",
   },
   SECRET_REFUSED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'correct the secret reference, or allow it in windlass.yaml; it is not resolved until then',
   },
   SECRET_MISSING: {
-    retry: 'person',
+    retry: 'manual',
     help: "provide the value where the reference points: the controller's environment, a file on its host, or the SOPS file in git",
   },
   VAULT_SECRET_LOST: {
-    retry: 'person',
+    retry: 'manual',
     help: 'store the value that the stack is running with: `windlass vault import FILE` or `windlass vault set KEY --scope SCOPE` (`docker inspect` on a container may still show it). Restoring an archive also restores its secrets',
   },
-  VAULT_SECRET_MISSING: { retry: 'person', help: 'set the secret with `windlass vault set`' },
+  VAULT_SECRET_MISSING: { retry: 'manual', help: 'set the secret with `windlass vault set`' },
   ARCHIVE_MISSING: {
-    retry: 'person',
+    retry: 'manual',
     help: 'list the archives with `windlass backups list`; add one from a file with `windlass backups import`, or from a replica with `windlass backups fetch`',
   },
   ARCHIVE_DAMAGED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'do not restore this archive; fetch another copy (`windlass backups fetch ID --from REPLICA`) and check the disk. If there is no copy, run `windlass backups remove ID` so that pruning can resume',
   },
   ARCHIVE_NO_SPACE: {
@@ -154,17 +154,17 @@ export const FAULTS = {
     help: 'free up space in the archive store, or lower `keep`; no archive was added',
   },
   ARCHIVE_HOSTILE: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the archive contains data that Windlass never writes and may be malicious; check where it came from',
   },
-  ARCHIVE_INVALID: { retry: 'person', help: 'the file is incomplete or not a Windlass archive; fetch it again' },
+  ARCHIVE_INVALID: { retry: 'manual', help: 'the file is incomplete or not a Windlass archive; fetch it again' },
   ARCHIVE_UNTRUSTED: {
-    retry: 'person',
+    retry: 'manual',
     help: "this controller does not trust the archive's signing key. If the archive is yours, run `windlass backups import FILE --trust-key KEY` (`windlass backups fetch` has the same flag) with the key that `backups export` or `backups show` printed on the old controller. Otherwise, check where it came from",
   },
-  ARCHIVE_TOO_NEW: { retry: 'person', help: 'the archive was created by a newer Windlass; use that version' },
+  ARCHIVE_TOO_NEW: { retry: 'manual', help: 'the archive was created by a newer Windlass; use that version' },
   ARCHIVE_IN_USE: {
-    retry: 'person',
+    retry: 'manual',
     help: 'wait for the operation that uses the archive to finish; remove a group archive before its members, with `windlass backups remove ID`',
   },
   ARCHIVE_UNREACHABLE: {
@@ -172,16 +172,16 @@ export const FAULTS = {
     help: "check the archive store's address and the network; its archives are not treated as missing",
   },
   ARCHIVE_DENIED: {
-    retry: 'person',
+    retry: 'manual',
     help: "correct the store's location, credentials, host key or certificate in windlass.yaml",
   },
   ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
   RESTIC_UNFIT: {
-    retry: 'person',
+    retry: 'manual',
     help: "install restic 0.18 or newer on the controller's host (Debian 12 ships 0.14: use the Debian 13 package or the official binary); nothing was changed",
   },
   REPOSITORY_REFUSED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'check `archives.restic` in windlass.yaml, the password file and the restic repository; nothing was changed',
   },
   REPOSITORY_LOCKED: {
@@ -189,7 +189,7 @@ export const FAULTS = {
     help: 'wait for the process that holds the lock; if you are sure that it has exited, run `restic unlock`',
   },
   SIGNING_KEY_WRONG: {
-    retry: 'person',
+    retry: 'manual',
     help: "restore the controller's signing key from a backup, or move it away to generate a new one; existing archives stay readable",
   },
   HOOK_FAILED: {
@@ -197,11 +197,11 @@ export const FAULTS = {
     help: 'fix the cause of the failed action; deploy hooks are retried automatically, but a manual run must be repeated manually',
   },
   RESTORE_FAILED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'fix what prevents the services from scaling back; `windlass apply` or the controller then restores their replica counts',
   },
   PAYLOAD_MISSING: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the volume or folder to back up does not exist; correct its name, or deploy the stack first',
   },
   PAYLOAD_FAILED: {
@@ -221,15 +221,15 @@ export const FAULTS = {
     help: 'free up space on that disk; a restore needs space for both the restored data and the previous data, which is kept for a while',
   },
   PAYLOAD_EXISTS: {
-    retry: 'person',
+    retry: 'manual',
     help: 'a restore never overwrites an existing target; choose another name, or remove the target',
   },
   PAYLOAD_CORRUPT: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the stored payload is damaged; use another archive or replica. `windlass backups verify` lists all damaged payloads',
   },
   PAYLOAD_HOSTILE: {
-    retry: 'person',
+    retry: 'manual',
     help: 'the archive contains an unsafe entry, so nothing was written; check where it came from',
   },
   PAYLOAD_UNVERIFIED: {
@@ -237,16 +237,16 @@ export const FAULTS = {
     help: "the restored data failed verification and was removed; check the target's disk and file system",
   },
   PAYLOAD_NO_WAY: {
-    retry: 'person',
+    retry: 'manual',
     help: 'run the controller as root on the Docker host, or pull an image with GNU tar and set it as `archives.helperImage` in windlass.yaml',
   },
   SIGNING_FAILED: {
-    retry: 'person',
+    retry: 'manual',
     help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. No commit or tag was created',
   },
-  CLONE_REFUSED: { retry: 'person', help: 'fix the problem in your clone and try again; no commit or tag was created' },
-  NOT_FOUND: { retry: 'person', help: 'check the name; `windlass get` lists the known stacks' },
-  USAGE: { retry: 'person', help: 'see `windlass --help`' },
+  CLONE_REFUSED: { retry: 'manual', help: 'fix the problem in your clone and try again; no commit or tag was created' },
+  NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
+  USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;
 
 export type FaultCode = keyof typeof FAULTS;

@@ -342,7 +342,7 @@ describe('a run stops its job, restores replica counts and records the cause', (
   it('when the job can never be stopped: the run ends as restoreFailed', async () => {
     const { world, result } = await run({ durationMs: 36_000_000, unkillable: true });
     expect(result).toMatchObject({ outcome: 'restoreFailed', isSuccessful: false });
-    expect(result.fault).toMatchObject({ code: 'RESTORE_FAILED', retry: 'person' });
+    expect(result.fault).toMatchObject({ code: 'RESTORE_FAILED', retry: 'manual' });
     expect(result.fault?.message).toMatch(/job work .*may still be running/);
     expect(result.state.leftovers).toEqual([{ actionId: '2', attempt: 1 }]);
     expect(world.counts.get('app')).toBe(2);

@@ -123,7 +123,7 @@ export const STATUS_RULES: readonly StatusRule[] = [
   }),
   ruleFor(['failed'], {
     description: 'an error that needs the operator stalls the stack, and is checked again at the next resync',
-    when: ({ fault }) => FAULTS[fault.code].retry === 'person',
+    when: ({ fault }) => FAULTS[fault.code].retry === 'manual',
     result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
   }),
   ruleFor(['failed'], {

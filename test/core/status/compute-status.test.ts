@@ -340,7 +340,7 @@ describe('the tables', () => {
   it('every error code is requeued according to its retry class', () => {
     for (const code of Object.keys(FAULTS) as FaultCode[]) {
       const { requeue } = computeStatus({ ...base, outcome: failed(code) });
-      const expected = { retry: ['backoff'], wait: ['interval'], person: ['interval', 'never', 'backoff'] };
+      const expected = { retry: ['backoff'], wait: ['interval'], manual: ['interval', 'never', 'backoff'] };
       expect(expected[FAULTS[code].retry], code).toContain(requeue);
     }
   });

@@ -280,7 +280,7 @@ describe('the mounted files of a stack', () => {
     };
     push({ 'conf/c': '2' });
     const [fault] = [...(await sim.apply())!.failures.values()];
-    expect(fault).toMatchObject({ code: 'FILE_REWRITTEN', retry: 'person', help: expect.stringContaining('ignore') });
+    expect(fault).toMatchObject({ code: 'FILE_REWRITTEN', retry: 'manual', help: expect.stringContaining('ignore') });
   });
 
   it('with `onFileChange: ignore` are reported if rewritten during a failed deploy, and the others are reverted', async () => {

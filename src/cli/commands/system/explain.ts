@@ -9,7 +9,7 @@ import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../explanations
 export const RETRY_DESCRIPTIONS = {
   retry: 'retried automatically, with backoff',
   wait: 'resumes automatically when its dependency is ready',
-  person: 'requires action by the operator',
+  manual: 'requires action by the operator',
 };
 
 interface Explanation {
