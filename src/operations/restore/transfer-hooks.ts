@@ -39,7 +39,7 @@ async function runPhases(
   operation: 'recover' | 'clone' | 'move',
   stack: string,
   phases: readonly string[],
-  runs: 'deployed' | 'this',
+  runningRevision: 'deployed' | 'this',
   { signal, note, startedAtMs, completedPhases }: TransferHookOptions,
 ): Promise<void> {
   const pending = phases.filter((phase) => !completedPhases.has(phase));
@@ -50,7 +50,7 @@ async function runPhases(
       const progress = note ? { note } : {};
       for (const { state, fault } of await resumeInterruptedHooks(ctx, [stack], { signal, ...progress }))
         if (!fault && pending.includes(state.run.phase)) completedPhases.add(state.run.phase);
-      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runs };
+      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runningRevision };
       const completed = {
         has: (phase: string) => !pending.includes(phase) || completedPhases.has(phase),
         add: completedPhases.add,

@@ -140,7 +140,7 @@ async function restartSource(ctx: OperationContext, { stack, archive }: ClonePla
     try {
       const { before } = selectOperationPhases('backup');
       const completed = { has: (phase: string) => before.some((prePhase) => prePhase === phase), add() {} };
-      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runs: 'this' as const };
+      const subject = { ...(await loadDeployedSubject(ctx, applied, signal)), runningRevision: 'this' as const };
       const attempt = record().startedAtMs;
       await withHooks(ctx, subject, 'backup', { signal, note, attempt, completed }, async () => {});
     } catch (error) {

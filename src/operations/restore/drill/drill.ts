@@ -4,6 +4,9 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
 import type { Store } from '../../../ports/store.ts';
 import { putGeneration } from '../../../state/data-generations.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
+import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
+import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import type { ActiveDrillRecord, LastDrill } from '../../../state/records/drill.ts';
 import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
@@ -13,8 +16,8 @@ import type { Dependencies } from '../../dependencies.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
-import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { withLeases } from '../../with-leases.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
@@ -22,9 +25,6 @@ import { restore } from '../restore.ts';
 import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from '../restore-record.ts';
 import { drilledKey, drillKey, lastDrillKey, lastVerifiedKey, listActiveDrills } from './drill-record.ts';
 import { createDrillVault } from './drill-vault.ts';
-import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
-import { withLeases } from '../../with-leases.ts';
-import { publishEvent } from '../../../state/event-bus.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';
@@ -176,7 +176,7 @@ async function restoreAndTest(
   const applied = store.applied(scratch);
   if (!applied) throw new Error(`restored stack ${scratch} has no applied state`);
   note('running the test hooks');
-  const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runs: 'this' as const };
+  const subject = { ...(await loadDeployedSubject(isolatedCtx, applied, signal)), runningRevision: 'this' as const };
   const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
   const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
   if (!result) return 'restored and healthy; the stack has no `test` hooks';
