@@ -64,7 +64,9 @@ async function main(): Promise<number> {
       checksPaths = drains || command.path[0] === 'doctor';
     },
     open: async (flags, needs) =>
-      (await import('./bootstrap/open-app.ts')).openApp(flags, needs, checksPaths, (line) => io.log(line)),
+      (await import('./bootstrap/open-app.ts')).openApp(flags, needs, checksPaths, (line) =>
+        io.log(line, { level: 'warning' }),
+      ),
   });
   process.off('SIGINT', onSignal);
   process.off('SIGTERM', onSignal);

@@ -70,6 +70,10 @@ describe('help', () => {
     for (const name of Object.keys(GLOBAL_FLAGS)) expect(out).toContain(`--${name}`);
   });
 
+  it('for status is that of get', async () => {
+    expect(await windlass(null, ['status', '--help'])).toEqual(await windlass(null, ['get', '--help']));
+  });
+
   it('for a group lists its subcommands', async () => {
     expect((await windlass(null, ['stack', '--help'])).out).toMatch(/stack start STACK[\s\S]*stack scale STACK/);
     expect((await windlass(null, ['help', 'stack'])).code).toBe(0);

@@ -33,11 +33,11 @@ const parseLines = (text: string): unknown[] =>
 it('logs JSON lines with the level, stack and reason as fields, and redacts only their values', async () => {
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
-  sim.source.push({ 'stacks/shop/compose.yaml': 'services:\n  web: { image: hunter2:1, pull_policy: never }\n' });
+  sim.source.push({ 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: hunter2\n' });
   const stop = new AbortController();
   const redact = (text: string) => text.replaceAll(/hunter2|level/g, '[redacted]');
   const run = windlass(sim, ['run', '--log-format', 'json'], { stop: stop.signal, redact });
-  while (sim.deps.store.runs({ stack: 'shop', outcome: 'failed' }).length === 0) await sim.run(sim.clock.sleep(100));
+  while (sim.deps.store.events({ stack: 'shop' }).length === 0) await sim.run(sim.clock.sleep(100));
   stop.abort();
   const entries = parseLines((await sim.run(run)).err);
   const time = expect.stringMatching(/^\d{4}-.*Z$/);
@@ -46,8 +46,8 @@ it('logs JSON lines with the level, stack and reason as fields, and redacts only
     level: 'error',
     time,
     stack: 'shop',
-    reason: 'ImageMissing',
-    msg: expect.stringContaining('[redacted]:1'),
+    reason: 'InvalidSpec',
+    msg: expect.stringContaining('[redacted]'),
   });
 });
 
