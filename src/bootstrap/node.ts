@@ -1,5 +1,6 @@
-// Creates the adapters of the local node.
+// Creates the adapters of the local node. They share one resolved endpoint, so they cannot disagree about TLS.
 
+import { resolveEngineHost } from '../adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
 import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
 import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
@@ -25,12 +26,12 @@ export function openLocalNode(
   directories: { readonly state: string; readonly overlay: string | null },
   clock: Clock,
 ): OpenNode {
-  const host = options.host ? { host: options.host } : {};
-  const engine = openDockerEngine({ ...host, run, clock, redact: (text) => redactor.redact(text) });
-  const jobs = openJobRunner({ ...host, clock });
+  const host = resolveEngineHost(process.env, options);
+  const engine = openDockerEngine({ host, run, clock, redact: (text) => redactor.redact(text) });
+  const jobs = openJobRunner({ host, clock });
   const helperImage = options.archives?.helperImage ?? null;
-  const payloads = openPayloads({ ...host, programs: { run, spawnStream }, helperImage, owner: OWNER });
-  const checkSharedPaths = createSharedPathCheck(options.host, directories);
+  const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, owner: OWNER });
+  const checkSharedPaths = createSharedPathCheck(host, directories);
   return {
     ports: {
       engine: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },

@@ -16,6 +16,8 @@ export interface DependencyOptions {
   readonly access?: SourceAccess;
   /** The engine's address. By default it is found the way the Docker CLI finds it. */
   readonly host?: string;
+  /** Enables TLS for `host` with the ca.pem, cert.pem and key.pem in this directory. */
+  readonly tlsDirectory?: string;
   readonly settleMs?: number;
   readonly settleSamples?: number;
   readonly pruneLimit?: number;

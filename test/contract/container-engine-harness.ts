@@ -107,7 +107,7 @@ export function simWorld(): World {
 
 export function realWorld(): World {
   const clock = new RealClock();
-  const runtime = openDockerEngine({ run, clock });
+  const runtime = openDockerEngine({ run, clock, host: resolveEngineHost(process.env) });
   const client: ApiClient = openApiClient(resolveEngineHost(process.env), {
     deadlineMs: 30_000,
     maxBytes: 16 * 2 ** 20,
@@ -166,7 +166,11 @@ export function realWorld(): World {
       },
     },
     openUnreachable() {
-      const other = openDockerEngine({ run, clock, host: 'unix:///nonexistent/windlass-test.sock' });
+      const other = openDockerEngine({
+        run,
+        clock,
+        host: { url: 'unix:///nonexistent/windlass-test.sock', certificates: null },
+      });
       opened.push(other);
       return other;
     },

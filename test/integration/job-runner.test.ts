@@ -49,8 +49,8 @@ function simWorld(): World {
 }
 
 function realWorld(): World {
-  const engine = openDockerEngine({ run, clock });
-  const jobs = openJobRunner({ clock });
+  const engine = openDockerEngine({ run, clock, host: resolveEngineHost(process.env) });
+  const jobs = openJobRunner({ clock, host: resolveEngineHost(process.env) });
   return {
     engine,
     jobs,

@@ -123,6 +123,7 @@ function payloads(
   more: Partial<PayloadsOptions> = {},
 ): Payloads {
   const adapter = openPayloads({
+    host: resolveEngineHost(process.env),
     programs: { run, spawnStream },
     helperImage: IMAGE,
     ...(transport === undefined ? {} : { transports: [transport] }),

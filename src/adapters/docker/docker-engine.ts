@@ -17,7 +17,7 @@ import type {
 import { awaitAll } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
 import { type ApiRequest, openApiClient, toAbortFault } from './api/client.ts';
-import { type Environment, resolveEngineHost } from './api/endpoint.ts';
+import type { EngineHost, Environment } from './api/endpoint.ts';
 import { FrameReader, TtyReader } from './api/log-stream.ts';
 import {
   type ApiContainer,
@@ -52,11 +52,10 @@ export interface DockerEngineLimits {
 }
 
 export interface DockerEngineOptions {
-  /** A `unix://` or `tcp://` address. By default it is resolved as the Docker CLI does. */
-  readonly host?: string;
+  readonly host: EngineHost;
   readonly run: Run;
   readonly clock: Clock;
-  /** Supplies PATH, HOME and the DOCKER_* variables. It defaults to `process.env`. */
+  /** Supplies PATH, HOME and DOCKER_CONFIG. It defaults to `process.env`. */
   readonly environment?: Environment;
   /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
   readonly redact?: (text: string) => string;
@@ -74,16 +73,12 @@ const DEFAULT_LIMITS: DockerEngineLimits = {
   inspectConcurrency: 8,
 };
 
-/** Throws ENGINE_UNREACHABLE if the address cannot be resolved. It does not connect until the first call. */
+/** Throws ENGINE_UNREACHABLE for an unsupported address. It does not connect until the first call. */
 export function openDockerEngine(options: DockerEngineOptions): ContainerEngine {
-  const { run, clock } = options;
+  const { run, clock, host } = options;
   const environment = options.environment ?? process.env;
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   const redact = options.redact ?? ((text: string) => text);
-  const host =
-    options.host === undefined
-      ? resolveEngineHost(environment)
-      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
   const client = openApiClient(
     host,
     { deadlineMs: limits.callMs, maxBytes: limits.responseBytes, maxSockets: limits.inspectConcurrency + 8 },

@@ -6,7 +6,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { type ApiClient, openApiClient } from './api/client.ts';
-import { resolveEngineHost } from './api/endpoint.ts';
+import type { EngineHost } from './api/endpoint.ts';
 
 export interface SharedDirectories {
   readonly state: string;
@@ -18,11 +18,11 @@ const MAX_PROBED_ENTRIES = 100;
 const NONEXISTENT_IMAGE = `sha256:${'0'.repeat(64)}`;
 
 /** Returns a check that throws PATH_NOT_SHARED. It does nothing outside a container, or after it has passed once. */
-export function createSharedPathCheck(host: string | undefined, directories: SharedDirectories): () => Promise<void> {
+export function createSharedPathCheck(host: EngineHost, directories: SharedDirectories): () => Promise<void> {
   let isNeeded = isInContainer();
   return async () => {
     if (!isNeeded) return;
-    const client = openApiClient(resolveEngineHost({ ...process.env, ...(host ? { DOCKER_HOST: host } : {}) }), LIMITS);
+    const client = openApiClient(host, LIMITS);
     try {
       if (await isEngineLocal(client)) await assertSharedDirectories(client, directories);
       isNeeded = false;

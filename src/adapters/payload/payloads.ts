@@ -16,7 +16,7 @@ import type {
   WritePayloadOptions,
 } from '../../ports/payloads.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
-import { buildDockerEnvironment, type Environment, resolveEngineHost } from '../docker/api/endpoint.ts';
+import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
 import { inspectDisk } from './disk-space.ts';
 import { locateFolder, resolveWithin } from './folder-location.ts';
@@ -31,8 +31,7 @@ import { openVolumes } from './volumes.ts';
 import { compressZstd } from './zstd-stream.ts';
 
 export interface PayloadsOptions {
-  /** The Docker engine's address, in the format of DOCKER_HOST. */
-  readonly host?: string;
+  readonly host: EngineHost;
   readonly environment?: Environment;
   readonly programs: Programs;
   /** A local image that contains GNU tar. Null disables the helper-container transport. */
@@ -55,10 +54,7 @@ const UNDO_TIMEOUT_MS = 60_000;
 
 export function openPayloads(options: PayloadsOptions): Payloads {
   const environment = options.environment ?? process.env;
-  const host =
-    options.host === undefined
-      ? resolveEngineHost(environment)
-      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
+  const { host } = options;
   const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);

@@ -8,7 +8,7 @@ import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
-import { parseNodes } from './nodes.ts';
+import { parseEngine, parseNodes } from './nodes.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
 import { parseTrust } from './trust.ts';
 import { parseVault } from './vault.ts';
@@ -33,7 +33,6 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
   const state = textFlag(flags, 'state') ?? (process.env['WINDLASS_STATE'] || undefined) ?? config?.state;
   const settleMs =
     flags['settle'] === undefined ? parseOptionalDuration(config?.reconcile?.settle) : durationFlag(flags, 'settle', 0);
-  const host = textFlag(flags, 'host') ?? config?.nodes?.['local']?.host;
   const { concurrency, pruneLimit, interval, timeout, windows = [] } = config?.reconcile ?? {};
   const timeoutMs = parseOptionalDuration(timeout);
   const pollMs = parseOptionalDuration(declared?.poll);
@@ -42,7 +41,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     stateDir: resolveStateDir(state),
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
     ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseAccess(declared) : {}),
-    ...(host ? { host } : {}),
+    ...parseEngine(textFlag(flags, 'host'), config),
     ...(settleMs === undefined ? {} : { settleMs }),
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),

@@ -1,4 +1,6 @@
 // Parses the node settings of windlass.yaml.
+import { resolve } from 'node:path';
+import { UsageError } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import type { DependencyOptions } from '../options.ts';
 
@@ -11,4 +13,23 @@ export function parseNodes(config: Controller | null): NonNullable<DependencyOpt
       ),
     ]),
   );
+}
+
+const supportsTls = (host: string): boolean => /^(tcp|https):\/\//.test(host);
+
+/** `tlsDirectory` also applies to a `tcp://` address in --host, so that the flag does not silently turn TLS off. */
+export function parseEngine(
+  hostFlag: string | undefined,
+  config: Controller | null,
+): Pick<DependencyOptions, 'host' | 'tlsDirectory'> {
+  const local = config?.nodes?.['local'];
+  if (local?.tlsDirectory !== undefined && !supportsTls(local.host))
+    throw new UsageError(
+      'windlass.yaml: nodes.local.tlsDirectory requires a tcp:// or https:// address\n  help     change nodes.local.host, or remove tlsDirectory',
+    );
+  const host = hostFlag ?? local?.host;
+  if (!host) return {};
+  return local?.tlsDirectory !== undefined && supportsTls(host)
+    ? { host, tlsDirectory: resolve(local.tlsDirectory) }
+    : { host };
 }

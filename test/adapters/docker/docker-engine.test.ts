@@ -32,7 +32,12 @@ beforeEach(async () => {
   engine.on('GET /networks', []);
   engine.on('GET /volumes', { Volumes: null });
   engine.on('GET /images/json', []);
-  runtime = openDockerEngine({ host: engine.host, run: noRun, clock: new RealClock(), environment: {} });
+  runtime = openDockerEngine({
+    host: { url: engine.host, certificates: null },
+    run: noRun,
+    clock: new RealClock(),
+    environment: {},
+  });
 });
 afterEach(async () => {
   await runtime.close();

@@ -143,7 +143,7 @@ const never = new AbortController().signal;
 
 function payloads(options: Partial<PayloadsOptions> = {}): Payloads {
   const adapter = openPayloads({
-    host: engine.host,
+    host: { url: engine.host, certificates: null },
     programs: { run, spawnStream },
     helperImage: null,
     isRoot: true,

@@ -1,11 +1,11 @@
 // HTTP transport for the Docker Engine API. Every call has a deadline and a size limit, and fails with a Fault.
-import { readFileSync } from 'node:fs';
+
 import http from 'node:http';
 import https from 'node:https';
-import { join } from 'node:path';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import { type EngineHost, parseEngineAddress } from './endpoint.ts';
+import { isTlsErrorCode, readTlsOptions, type TlsOptions } from './tls.ts';
 
 export interface ApiRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -78,9 +78,11 @@ export function openApiClient(
   const module = host.certificates === null ? http : https;
   const target: https.RequestOptions =
     address.kind === 'socket' ? { socketPath: address.path } : { host: address.hostname, port: address.port };
-  const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets, ...readTlsOptions(host) };
+  const agentOptions = { keepAlive: true, maxSockets: limits.maxSockets };
   const agent = new module.Agent(agentOptions);
   const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
+  // The certificates are read on first use, so that commands that need no engine work without them.
+  let tls: TlsOptions | null = null;
   let negotiated: Promise<{ readonly api: string; readonly engine: string }> | null = null;
 
   function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
@@ -94,9 +96,11 @@ export function openApiClient(
     if (error instanceof Fault) return error;
     const code = (error as NodeJS.ErrnoException).code ?? '';
     const message = error instanceof Error ? error.message : String(error);
-    if (!CONNECTION_ERROR_CODES.has(code) && !/socket hang up|aborted/.test(message))
+    if (!CONNECTION_ERROR_CODES.has(code) && !isTlsErrorCode(code) && !/socket hang up|aborted/.test(message))
       return asFault(error, 'ENGINE_REFUSED');
     negotiated = null;
+    // The certificates may have been renewed.
+    tls = null;
     return new Fault('ENGINE_UNREACHABLE', `cannot reach the Docker engine at ${host.url}: ${message}`, {
       data: { host: host.url },
       cause: error,
@@ -111,8 +115,10 @@ export function openApiClient(
   ): Promise<http.IncomingMessage> {
     const prefix = request.unversioned ? '' : `/v${(await raceAbort(version(), signal)).api}`;
     const { payload, type } = encodeBody(request.body);
+    tls ??= readTlsOptions(host);
     const options: https.RequestOptions = {
       ...target,
+      ...tls,
       agent: requestAgent,
       method: request.method,
       path: `${prefix}${request.path}${formatQuery(request)}`,
@@ -232,16 +238,6 @@ function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
     signal.addEventListener('abort', onAbort, { once: true });
     work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
   });
-}
-
-function readTlsOptions(host: EngineHost): https.AgentOptions {
-  if (host.certificates === null) return {};
-  const read = (name: string) => readFileSync(join(host.certificates ?? '', name));
-  try {
-    return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };
-  } catch (cause) {
-    throw new Fault('ENGINE_UNREACHABLE', `cannot read the TLS certificates for ${host.url}`, { cause });
-  }
 }
 
 function encodeBody(body: unknown): { readonly payload: Buffer | undefined; readonly type: string | null } {

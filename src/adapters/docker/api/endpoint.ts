@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -19,6 +19,8 @@ export type EngineAddress =
   | { readonly kind: 'tcp'; readonly hostname: string; readonly port: number };
 
 const DEFAULT_HOST = 'unix:///var/run/docker.sock';
+const PLAIN_PORT = 2375;
+const TLS_PORT = 2376;
 const CONTEXT_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]*$/;
 const MAX_CONFIG_BYTES = 1024 * 1024;
 
@@ -31,16 +33,43 @@ export function readDockerConfig(folder: string): Readonly<Record<string, unknow
   return readJson(join(folder, 'config.json')) ?? {};
 }
 
-export function resolveEngineHost(environment: Environment): EngineHost {
-  const certificates = environment['DOCKER_TLS_VERIFY']
-    ? environment['DOCKER_CERT_PATH'] || getDockerConfigDir(environment)
-    : null;
-  if (environment['DOCKER_HOST']) return { url: environment['DOCKER_HOST'], certificates };
+export interface EngineSettings {
+  /** Overrides DOCKER_HOST and the current context. */
+  readonly host?: string;
+  /** Enables TLS for `host` with the certificates in this directory. */
+  readonly tlsDirectory?: string;
+}
+
+export function resolveEngineHost(environment: Environment, settings: EngineSettings = {}): EngineHost {
+  const url = settings.host || environment['DOCKER_HOST'];
+  if (url) {
+    const usesTls = url.startsWith('https://') || Boolean(environment['DOCKER_TLS_VERIFY']);
+    const defaultCertificates = usesTls ? environment['DOCKER_CERT_PATH'] || getDockerConfigDir(environment) : null;
+    return toEngineHost(url, settings.tlsDirectory ?? defaultCertificates);
+  }
   const folder = getDockerConfigDir(environment);
   const configured = readDockerConfig(folder)['currentContext'];
   const context = environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
   if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
   return readContextHost(folder, context);
+}
+
+/** The Docker CLI and Compose reject `http://` and `https://`, and they run in another working directory. */
+function toEngineHost(url: string, directory: string | null): EngineHost {
+  const certificates = directory === null ? null : resolve(directory);
+  if (!/^https?:\/\//.test(url)) return { url, certificates };
+  const { hostname, port } = parseTcpUrl(url);
+  return { url: `tcp://${hostname}:${port}`, certificates };
+}
+
+function parseTcpUrl(url: string): { readonly hostname: string; readonly port: number } {
+  // With an HTTP scheme the parser would drop an explicit port 80 or 443.
+  const parsed = URL.parse(url.replace(/^https?:/, 'tcp:'));
+  if (!parsed?.hostname)
+    throw new Fault('ENGINE_UNREACHABLE', `invalid Docker engine address ${url}: expected tcp://HOST:PORT`, {
+      data: { host: url },
+    });
+  return { hostname: parsed.hostname, port: Number(parsed.port) || (url.startsWith('https:') ? TLS_PORT : PLAIN_PORT) };
 }
 
 /** Builds the minimal environment that points the Docker CLI and its plugins at this engine. */
@@ -58,13 +87,16 @@ export const buildDockerEnvironment = (
 export function parseEngineAddress(url: string): EngineAddress {
   if (url.startsWith('unix://')) return { kind: 'socket', path: url.slice('unix://'.length) };
   if (/^(tcp|https?):\/\//.test(url)) {
-    // The URL parser knows no default port for the tcp scheme.
-    const { hostname, port } = new URL(url.replace(/^tcp:/, 'http:'));
-    return { kind: 'tcp', hostname: hostname.replace(/^\[|\]$/g, ''), port: Number(port) || 2375 };
+    const { hostname, port } = parseTcpUrl(url);
+    return { kind: 'tcp', hostname: hostname.replace(/^\[|\]$/g, ''), port };
   }
-  throw new Fault('ENGINE_UNREACHABLE', `unsupported Docker engine address ${url}: expected unix:// or tcp://`, {
-    data: { host: url },
-  });
+  throw new Fault(
+    'ENGINE_UNREACHABLE',
+    `unsupported Docker engine address ${url}: expected unix://, tcp:// or https://`,
+    {
+      data: { host: url },
+    },
+  );
 }
 
 function readContextHost(folder: string, name: string): EngineHost {
@@ -78,10 +110,8 @@ function readContextHost(folder: string, name: string): EngineHost {
   const url = endpoints?.docker?.Host;
   if (typeof url !== 'string' || url === '') return throwUnreadable();
   const certificates = join(folder, 'contexts', 'tls', id, 'docker');
-  return {
-    url,
-    certificates: url.startsWith('tcp:') && isReadable(join(certificates, 'ca.pem')) ? certificates : null,
-  };
+  const usesTls = url.startsWith('https:') || (url.startsWith('tcp:') && isReadable(join(certificates, 'ca.pem')));
+  return toEngineHost(url, usesTls ? certificates : null);
 }
 
 function readJson(path: string): Record<string, unknown> | null {

@@ -6,7 +6,7 @@ import type { LogLine } from '../../../ports/container-engine.ts';
 import type { JobState } from '../../../ports/hooks.ts';
 import type { JobInput, JobRunner } from '../../../ports/job-runner.ts';
 import { openApiClient } from '../api/client.ts';
-import { type Environment, resolveEngineHost } from '../api/endpoint.ts';
+import type { EngineHost } from '../api/endpoint.ts';
 import { FrameReader } from '../api/log-stream.ts';
 import { type ApiContainer, composeLabel } from '../api/objects.ts';
 import { buildJobContainerSpec, isProjectUnder, type JobContainerSpec, jobLabels } from './container-spec.ts';
@@ -15,10 +15,8 @@ import { toEngineMounts } from './mounts.ts';
 import { ensureNetwork, ensureVolume, getNetworkName, resolveNetworkMode } from './resources.ts';
 
 export interface JobRunnerOptions {
-  /** The engine address. By default it is resolved as the Docker CLI does. */
-  readonly host?: string;
+  readonly host: EngineHost;
   readonly clock: Clock;
-  readonly environment?: Environment;
   readonly callMs?: number;
 }
 
@@ -35,13 +33,8 @@ interface ApiContainerState {
 }
 
 export function openJobRunner(options: JobRunnerOptions): JobRunner {
-  const { clock } = options;
-  const environment = options.environment ?? process.env;
+  const { clock, host } = options;
   const callMs = options.callMs ?? DEFAULT_CALL_MS;
-  const host =
-    options.host === undefined
-      ? resolveEngineHost(environment)
-      : { ...resolveEngineHost({ ...environment, DOCKER_HOST: options.host }), url: options.host };
   const client = openApiClient(host, { deadlineMs: callMs, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 });
   const path = (name: string, rest = '') => `/containers/${encodeURIComponent(name)}${rest}`;
 

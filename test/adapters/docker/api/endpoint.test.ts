@@ -102,3 +102,25 @@ describe('credentials for a registry', () => {
     expect(await readAuth('r.example.org/x')).toBeNull();
   });
 });
+
+describe('TLS settings', () => {
+  test.each([
+    [{ host: 'tcp://h:1' }, {}, 'tcp://h:1', null],
+    [{ host: 'http://h:80' }, {}, 'tcp://h:80', null],
+    [{ host: 'https://h' }, {}, 'tcp://h:2376', '/config'],
+    [{ host: 'https://[::1]:443' }, { DOCKER_CERT_PATH: '/env' }, 'tcp://[::1]:443', '/env'],
+    [{}, { DOCKER_HOST: 'tcp://h:1', DOCKER_TLS_VERIFY: '1' }, 'tcp://h:1', '/config'],
+    [
+      { host: 'tcp://h:1', tlsDirectory: '/own' },
+      { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: '/env' },
+      'tcp://h:1',
+      '/own',
+    ],
+  ])('resolves %j with %j', (settings, environment, url, certificates) => {
+    expect(resolveEngineHost({ DOCKER_CONFIG: '/config', ...environment }, settings)).toEqual({ url, certificates });
+  });
+
+  test.each(['https://', 'https://h:port'])('rejects %s', (host) => {
+    expect(() => resolveEngineHost({}, { host })).toThrow(expect.objectContaining({ code: 'ENGINE_UNREACHABLE' }));
+  });
+});
