@@ -11,11 +11,8 @@ import { redactor } from '../adapters/process/redact.ts';
 import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
-import { TRUSTED_KEYS } from '../operations/archive/catalog.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
-import { SOURCE_KEY } from '../operations/source/accept-revision.ts';
-import type { SourceSpec } from '../ports/source.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
@@ -45,14 +42,9 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const clock = new RealClock();
   const store = openStore({ directory: stateDir });
   const state = new State(store);
-  const overlay = options.overlay === undefined ? storedOverlay(store) : options.overlay;
+  const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
   const node = openLocalNode(options, { state: stateDir, overlay }, clock);
-  const { source, close: closeSource } = openConfiguredSource(
-    options,
-    stateDir,
-    clock,
-    store.value(SOURCE_KEY) as SourceSpec | undefined,
-  );
+  const { source, close: closeSource } = openConfiguredSource(options, stateDir, clock, state.source.lastSpec.get());
   const secrets = openSecrets(options, stateDir, clock, source);
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
@@ -60,7 +52,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     stateDir,
     options.archives ?? {},
     { secret: secrets.resolveSetting, env: process.env, redactor },
-    () => (store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? [],
+    () => state.archive.trustedKeys.get() ?? [],
   );
   const stopCleaningScratch = cleanScratchPeriodically(stateDir);
   return {

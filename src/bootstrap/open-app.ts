@@ -31,11 +31,7 @@ export async function openApp(
   const { source, unsupported, pollMs, intervalMs, ...configured } = settings;
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
-  const [{ openDependencies }, { App }, { SOURCE_KEY }] = await Promise.all([
-    import('./dependencies.ts'),
-    import('../app/app.ts'),
-    import('../operations/source/accept-revision.ts'),
-  ]);
+  const [{ openDependencies }, { App }] = await Promise.all([import('./dependencies.ts'), import('../app/app.ts')]);
   // Use a temporary state directory unless --state is given, so that a local controller's state never sees another
   // repository.
   const isScratch = detached && flags['state'] === undefined;
@@ -50,7 +46,7 @@ export async function openApp(
   const placeholder: SourceSpec = { name: 'main', url: options.stateDir, ref: 'main' };
   let deps = await openDependencies({ ...options, source: source ?? placeholder });
   if (source === null) {
-    const storedSource = deps.store.value(SOURCE_KEY) as SourceSpec | undefined;
+    const storedSource = deps.state.source.lastSpec.get();
     if (storedSource) {
       await deps.close();
       deps = await openDependencies({ ...options, source: storedSource });

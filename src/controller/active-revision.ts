@@ -47,7 +47,7 @@ export class ActiveRevision {
   /** Lists the stacks that a request created and git does not declare. */
   listRequestStacks(): readonly string[] {
     const fleet = this.snapshot?.fleet;
-    return fleet ? listRequestStacks(this.#deps.store, fleet).map(({ stack }) => stack) : [];
+    return fleet ? listRequestStacks(this.#deps, fleet).map(({ stack }) => stack) : [];
   }
 
   /** Checks the applied record first, because that is cheap and unmanaged projects emit engine events too. */

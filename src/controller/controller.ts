@@ -100,7 +100,7 @@ export class Controller {
 
   /** Starts the watches, and resolves after the first fetch and resync. */
   async start(): Promise<void> {
-    const { source, clock, store, settings, archives } = this.#scope.deps;
+    const { source, clock, state, settings, archives } = this.#scope.deps;
     await this.#recovery.start();
     await this.#drills.cleanUp();
     const gitDir = source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
@@ -124,7 +124,7 @@ export class Controller {
     );
     const sinceMs = clock.nowMs();
     const writeHeartbeat = (): void =>
-      store.putValue('controller', { owner: settings.owner, sinceMs, beatMs: clock.nowMs() });
+      state.controller.heartbeat.put({ owner: settings.owner, sinceMs, beatMs: clock.nowMs() });
     writeHeartbeat();
     this.#loops.push(
       poll(clock, HEARTBEAT_MS, signal, async () => {
@@ -147,7 +147,7 @@ export class Controller {
     for (const close of this.#closers) await close();
     await this.#scope.queue.close();
     await Promise.allSettled([...this.#loops, this.#recovery.idle(), this.#source.idle(), this.#resync.idle()]);
-    this.#scope.deps.store.deleteValue('controller');
+    this.#scope.deps.state.controller.heartbeat.delete();
   }
 
   abort(): void {

@@ -87,7 +87,7 @@ export class NodeMonitor {
    */
   #isOutageReported(name: string, fault: Fault): boolean {
     const { store } = this.#scope.deps;
-    if (this.#scope.revision.snapshot?.fleet.broken.has(name) && !isInInventory(store, name)) return true;
+    if (this.#scope.revision.snapshot?.fleet.broken.has(name) && !isInInventory(this.#scope.deps, name)) return true;
     const ready = store.conditions(name).find((condition) => condition.type === 'Ready');
     return (
       ready?.status === 'Unknown' &&

@@ -22,7 +22,7 @@ export class Pruner {
 
   async prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
     const { deps, ctx, queue, reporter, stop, abort } = this.#scope;
-    const { removable, guard, digest } = planPrune(snapshot.fleet, listInventory(deps.store), deps.settings.pruneLimit);
+    const { removable, guard, digest } = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
     if (guard !== null) {
       const message = `${guard}; run \`windlass prune --confirm ${digest}\``;
       for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });

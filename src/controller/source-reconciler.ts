@@ -1,6 +1,6 @@
 // Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
 import { asFault, type Fault } from '../core/fault.ts';
-import { acceptedKey, acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
+import { acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
 import { checkRevision } from '../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../operations/source/verify-revision.ts';
@@ -118,7 +118,7 @@ export class SourceReconciler {
   /** Returns why the tip is rejected, or null if it is now in effect. */
   async #acceptOrReject(tip: string): Promise<Fault | null> {
     const { deps, ctx, revision } = this.#scope;
-    const accepted = deps.store.value(acceptedKey(deps.source.spec.name));
+    const accepted = deps.state.source.acceptedCommits.get(deps.source.spec.name);
     const rejection = await checkRevision(ctx, tip, revision.snapshot);
     const snapshot = rejection ? null : await ctx.reader.read(tip);
     revision.verified = getRevisionVerification(deps, rejection, tip);

@@ -199,7 +199,7 @@ export class StackReconciler {
     if (fault && rollBack && (await recordAutomaticRollback(ctx, current ?? evaluated, fault)))
       queue.add(name, 'rollback');
     else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
-    if (healTimes) deps.store.putValue(`heals/${name}`, healTimes);
+    if (healTimes) deps.state.stack.healTimes.put(name, healTimes);
     const result = reporter.updateStatus(name, current, outcome);
     if (fault === null)
       for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)

@@ -28,13 +28,13 @@ export class OperationContext {
   constructor(unfenced: Dependencies) {
     const base = fenceDependencies(unfenced);
     // A restored stack runs a synthetic commit, which must be read from its archive.
-    const { archives, source, store, vault } = base;
+    const { archives, source, state, vault } = base;
     const isWrapped = source instanceof ArchiveSource;
     const restorable = {
       ...base,
       source: archives && !isWrapped ? new ArchiveSource(base, archives.store) : source,
     };
-    const deps = archives && vault ? { ...restorable, vault: withSecretRedirects(vault, store) } : restorable;
+    const deps = archives && vault ? { ...restorable, vault: withSecretRedirects(vault, state) } : restorable;
     this.deps = deps;
     this.node = createNode(LOCAL_NODE, deps);
     this.reader = new FleetReader(deps);

@@ -62,8 +62,6 @@ export interface Store {
     readonly limit?: number;
     readonly outcome?: RunRecord['outcome'];
   }): readonly RunRecord[];
-  /** Deletes a stack's records, except its events and history. */
-  deleteStack(stack: string): void;
 
   /** The entry is on disk (fsync) when the call returns. */
   journal(entry: JournalEntry): void;
@@ -76,13 +74,20 @@ export interface Store {
   leases(): readonly Lease[];
   breakLease(name: string): void;
 
-  // Small JSON values by key
+  /** Returns a counter that increases whenever another process writes. It is cheap to poll. */
+  changeCounter(): number;
+  close(): void;
+}
+
+/** Selects one key, or every key that starts with `below` and a slash. */
+export type KeySelection = { readonly key: string } | { readonly below: string };
+
+/** Adds small untyped JSON values by key. Only `State` uses this interface; all other code gets a `Store`. */
+export interface StateStore extends Store {
   value(key: string): unknown;
   putValue(key: string, value: unknown): void;
   deleteValue(key: string): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
-
-  /** Returns a counter that increases whenever another process writes. It is cheap to poll. */
-  changeCounter(): number;
-  close(): void;
+  /** Deletes a stack's records and the selected values in one transaction. Its events and history stay. */
+  deleteStack(stack: string, values: readonly KeySelection[]): void;
 }

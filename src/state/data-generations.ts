@@ -4,26 +4,21 @@
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import type { Generation } from '../core/render/variant.ts';
-import type { Store } from '../ports/store.ts';
 import type { RetainedData } from './records/volume.ts';
+import type { State } from './state.ts';
 
 export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
 
-const generationKey = (stack: string): string => `generation/${stack}`;
-
-export const getGeneration = (store: Store, stack: string): Generation | null =>
-  (store.value(generationKey(stack)) as Generation | undefined) ?? null;
-
 /** Null resets the stack to the volumes and folders that its Compose files declare. */
-export function putGeneration(store: Store, stack: string, generation: Generation | null): void {
-  if (generation === null) store.deleteValue(generationKey(stack));
-  else store.putValue(generationKey(stack), generation);
+export function putGeneration(state: State, stack: string, generation: Generation | null): void {
+  if (generation === null) state.stack.generations.delete(stack);
+  else state.stack.generations.put(stack, generation);
 }
 
 /** Call this after the stack's volumes are removed. Folder entries stay, because the folders may still hold data. */
-export function clearGenerationVolumes(store: Store, stack: string): void {
-  const { folders } = getGeneration(store, stack) ?? NO_GENERATION;
-  putGeneration(store, stack, Object.keys(folders).length === 0 ? null : { volumes: {}, folders });
+export function clearGenerationVolumes(state: State, stack: string): void {
+  const { folders } = state.stack.generations.get(stack) ?? NO_GENERATION;
+  putGeneration(state, stack, Object.keys(folders).length === 0 ? null : { volumes: {}, folders });
 }
 
 /** Volumes and folders that `after` does not list keep their location. */
@@ -41,12 +36,13 @@ export const generationVolume = (project: string, key: string, number: number): 
   `${project}_${key}_g${number}`;
 
 /** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
-export function findNewestGeneration(store: Store, stack: string): number {
-  const live = getGeneration(store, stack) ?? NO_GENERATION;
+export function findNewestGeneration(state: State, stack: string): number {
+  const live = state.stack.generations.get(stack) ?? NO_GENERATION;
   const names = [
     ...Object.values(live.volumes),
     ...Object.values(live.folders),
-    ...listRetainedData(store)
+    ...state.volume.retained
+      .list()
       .filter((retained) => retained.stack === stack)
       .map((retained) => retained.name),
   ];
@@ -60,16 +56,16 @@ const parseGenerationNumber = (name = ''): number => Number(/(?:_g|\.generation-
  * Rebuilds the generation record from Docker after the state was lost or replaced by an older copy. Otherwise the next
  * deploy would revert to the pre-restore data or to an empty volume.
  */
-export function rediscoverGeneration(store: Store, stack: string, treeDir: string, index: ObservedIndex): void {
+export function rediscoverGeneration(state: State, stack: string, treeDir: string, index: ObservedIndex): void {
   const observed = listRestoredData(stack, treeDir, index);
   if (observed.length === 0) return;
-  const stored = getGeneration(store, stack) ?? NO_GENERATION;
+  const stored = state.stack.generations.get(stack) ?? NO_GENERATION;
   const newer = observed.filter(
     ({ kind, key, name }) => parseGenerationNumber(name) > parseGenerationNumber(stored[kind][key]),
   );
   if (newer.length === 0) return;
   // Ignore the data of restores that have a record: they may still be staging or rolling back.
-  const restores = [...store.values('restore/').values()] as { plan: { target: string; generation: Generation } }[];
+  const restores = state.request.restores.list();
   const unknown = newer
     .filter(
       ({ kind, key, name }) =>
@@ -79,7 +75,7 @@ export function rediscoverGeneration(store: Store, stack: string, treeDir: strin
   const newest = (kind: keyof Generation) =>
     Object.fromEntries(unknown.filter((entry) => entry.kind === kind).map(({ key, name }) => [key, name]));
   if (unknown.length > 0)
-    putGeneration(store, stack, mergeGenerations(stored, { volumes: newest('volumes'), folders: newest('folders') }));
+    putGeneration(state, stack, mergeGenerations(stored, { volumes: newest('volumes'), folders: newest('folders') }));
 }
 
 /**
@@ -116,10 +112,5 @@ export function addGenerationCopies<File extends { readonly path: string; readon
   ]);
 }
 
-const retainedKey = (name: string): string => `kept/${name}`;
-
-export const listRetainedData = (store: Store): readonly RetainedData[] =>
-  [...store.values('kept/').values()] as RetainedData[];
-export const putRetainedData = (store: Store, retained: RetainedData): void =>
-  store.putValue(retainedKey(retained.name), retained);
-export const deleteRetainedRecord = (store: Store, name: string): void => store.deleteValue(retainedKey(name));
+export const putRetainedData = (state: State, retained: RetainedData): void =>
+  state.volume.retained.put(retained.name, retained);

@@ -1,6 +1,6 @@
 // Wraps ports so that every mutation first checks the caller's leases. After a loss, an operation can change as little
 // as a crashed process: its cleanup is refused too, and the next holder recovers from the stored intent.
-import type { Store } from '../ports/store.ts';
+import type { StateStore, Store } from '../ports/store.ts';
 import { assertLeasesHeld, listCurrentLeases } from './lease-scope.ts';
 
 export interface FenceRules<Port> {
@@ -15,7 +15,7 @@ type Method = (...args: unknown[]) => unknown;
 /** Each port gets one fence, however many contexts are built on it. */
 const fences = new WeakMap<object, object>();
 
-const UNFENCED_STORE_METHODS: readonly (keyof Store)[] = [
+const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'applied',
   'allApplied',
   'attempt',

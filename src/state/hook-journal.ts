@@ -1,35 +1,30 @@
-// Stores hook runs, `once` markers and action logs in the state store. Each write is durable when it returns.
-import type { HookState } from '../core/hook/run-state.ts';
-import type { HookJournal, OnceRecord, StoredActionLog } from '../ports/hooks.ts';
-import type { Store } from '../ports/store.ts';
+// Stores hook runs, `once` markers and action logs. Each write is durable when it returns.
+import type { HookJournal } from '../ports/hooks.ts';
+import type { StackScope } from './scopes/stack.ts';
 
-const RUN_PREFIX = 'hook-run/';
-const ONCE_PREFIX = 'hook-once/';
-const LOG_PREFIX = 'hook-log/';
+const toLogPrefix = (stack: string, phase: string): string => `${stack}/${phase}/`;
 
-const logPrefix = (stack: string, phase: string): string => `${LOG_PREFIX}${stack}/${phase}/`;
-
-export function createHookJournal(store: Pick<Store, 'value' | 'putValue' | 'deleteValue' | 'values'>): HookJournal {
+export function createHookJournal({ hookRuns, hookOnceMarkers, hookLogs }: StackScope): HookJournal {
   return {
-    load: (key) => (store.value(RUN_PREFIX + key) as HookState | undefined) ?? null,
-    save: (key, state) => store.putValue(RUN_PREFIX + key, state),
-    clear: (key) => store.deleteValue(RUN_PREFIX + key),
-    all: () => [...store.values(RUN_PREFIX).values()] as HookState[],
-    ranOnce: (key) => (store.value(ONCE_PREFIX + key) as OnceRecord | undefined) ?? null,
+    load: (key) => hookRuns.get(key),
+    save: (key, state) => hookRuns.put(key, state),
+    clear: (key) => hookRuns.delete(key),
+    all: () => hookRuns.list(),
+    ranOnce: (key) => hookOnceMarkers.get(key),
     saveRanOnce(key, marker) {
-      store.putValue(ONCE_PREFIX + key, marker);
+      hookOnceMarkers.put(key, marker);
       // The key ends with the action's digest. Delete the markers of earlier definitions of this action.
-      const prefix = ONCE_PREFIX + key.slice(0, key.lastIndexOf('/') + 1);
-      for (const other of store.values(prefix).keys())
-        if (other !== ONCE_PREFIX + key && other.lastIndexOf('/') === prefix.length - 1) store.deleteValue(other);
+      const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+      for (const other of hookOnceMarkers.entries(prefix).keys())
+        if (other !== key && other.lastIndexOf('/') === prefix.length - 1) hookOnceMarkers.delete(other);
     },
-    saveLog: (run, log) => store.putValue(logPrefix(run.stack, run.phase) + log.id, log),
+    saveLog: (run, log) => hookLogs.put(toLogPrefix(run.stack, run.phase) + log.id, log),
     clearLogs(run) {
-      for (const key of store.values(logPrefix(run.stack, run.phase)).keys()) store.deleteValue(key);
+      for (const id of hookLogs.entries(toLogPrefix(run.stack, run.phase)).keys()) hookLogs.delete(id);
     },
     logs: (stack, phase) =>
-      ([...store.values(logPrefix(stack, phase)).values()] as StoredActionLog[]).sort((left, right) =>
-        left.id.localeCompare(right.id, 'en', { numeric: true }),
-      ),
+      hookLogs
+        .list(toLogPrefix(stack, phase))
+        .toSorted((left, right) => left.id.localeCompare(right.id, 'en', { numeric: true })),
   };
 }

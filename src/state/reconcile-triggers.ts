@@ -1,24 +1,20 @@
 // Reconcile triggers: other processes store them to ask the running controller to reconcile now.
 import type { Store } from '../ports/store.ts';
-
-export interface ReconcileTrigger {
-  readonly id: string;
-  /** The stack to reconcile, or '' for all stacks. */
-  readonly stack: string;
-  readonly fetch: boolean;
-  readonly atMs: number;
-}
+import type { ReconcileTrigger } from './records/reconcile-trigger.ts';
+import type { ControllerScope } from './scopes/controller.ts';
 
 export class ReconcileTriggers {
   readonly #store: Store;
+  readonly #scope: ControllerScope;
   #lastChangeCounter = -1;
 
-  constructor(store: Store) {
+  constructor(store: Store, scope: ControllerScope) {
     this.#store = store;
+    this.#scope = scope;
   }
 
   add(trigger: ReconcileTrigger): void {
-    this.#store.putValue(`nudge/${trigger.id}`, trigger);
+    this.#scope.pendingTriggers.put(trigger.id, trigger);
   }
 
   /** Returns the pending triggers. It reads nothing unless another process has written since the last call. */
@@ -26,16 +22,16 @@ export class ReconcileTriggers {
     const counter = this.#store.changeCounter();
     if (counter === this.#lastChangeCounter) return [];
     this.#lastChangeCounter = counter;
-    return [...this.#store.values('nudge/').values()] as ReconcileTrigger[];
+    return this.#scope.pendingTriggers.list();
   }
 
   /** Deletes the trigger, which tells the waiting process that the controller received it. */
   acknowledge(trigger: ReconcileTrigger, atMs: number): void {
-    this.#store.deleteValue(`nudge/${trigger.id}`);
-    this.#store.putValue(`nudged/${trigger.stack}`, { id: trigger.id, atMs });
+    this.#scope.pendingTriggers.delete(trigger.id);
+    this.#scope.acknowledgedTriggers.put(trigger.stack, { id: trigger.id, atMs });
   }
 
   isAcknowledged(trigger: ReconcileTrigger): boolean {
-    return this.#store.value(`nudge/${trigger.id}`) === undefined;
+    return this.#scope.pendingTriggers.get(trigger.id) === null;
   }
 }

@@ -1,16 +1,62 @@
 // Typed access to the controller's state. A process creates one `State` for its store.
-import type { Store } from '../ports/store.ts';
+
+import type { HookJournal } from '../ports/hooks.ts';
+import type { StateStore } from '../ports/store.ts';
 import { fenceStore } from './fence.ts';
+import { createHookJournal } from './hook-journal.ts';
+import { ReconcileTriggers } from './reconcile-triggers.ts';
 import { RunResults } from './run-results.ts';
+import { type ArchiveScope, defineArchiveScope } from './scopes/archive.ts';
+import { type ControllerScope, defineControllerScope } from './scopes/controller.ts';
+import { defineRequestScope, type RequestScope } from './scopes/request.ts';
+import { defineSourceScope, type SourceScope } from './scopes/source.ts';
+import { defineStackScope, type StackScope } from './scopes/stack.ts';
+import { defineVolumeScope, type VolumeScope } from './scopes/volume.ts';
 import type { StackLease } from './stack-lease.ts';
+import type { ClearOccasion } from './stack-repository.ts';
 
 export class State {
+  readonly stack: StackScope;
+  readonly source: SourceScope;
+  readonly volume: VolumeScope;
+  readonly archive: ArchiveScope;
+  readonly request: RequestScope;
+  readonly controller: ControllerScope;
+  readonly hookJournal: HookJournal;
   readonly runResults: RunResults;
   /** The leases that this process holds, by stack. */
   readonly heldLeases = new Map<string, StackLease>();
 
-  constructor(unfenced: Store) {
+  /** The IDs of the restores that run in this process. Leases identify only the process, not the operation. */
+  readonly runningRestores = new Set<string>();
+  /** Caches file digests (null if absent) by statement and path. Objects are immutable, and a lookup lists a whole tree. */
+  readonly statementFileDigests = new Map<string, string | null>();
+  readonly #store: StateStore;
+
+  constructor(unfenced: StateStore) {
     const store = fenceStore(unfenced);
+    this.#store = store;
+    this.stack = defineStackScope(store);
+    this.source = defineSourceScope(store);
+    this.volume = defineVolumeScope(store);
+    this.archive = defineArchiveScope(store);
+    this.request = defineRequestScope(store);
+    this.controller = defineControllerScope(store);
+    this.hookJournal = createHookJournal(this.stack);
     this.runResults = new RunResults(store);
+  }
+
+  /**
+   * Atomically deletes the stack's deployment, holds and status, and the values that scopes/stack.ts declares for the
+   * occasion. Its events and history stay.
+   */
+  clearStack(name: string, occasion: ClearOccasion): void {
+    const keys = Object.values(this.stack).flatMap((repository) => repository.selectKeysToClear(name, occasion));
+    this.#store.deleteStack(name, keys);
+  }
+
+  /** Each reader needs its own instance, which remembers the changes that it has seen. */
+  openReconcileTriggers(): ReconcileTriggers {
+    return new ReconcileTriggers(this.#store, this.controller);
   }
 }

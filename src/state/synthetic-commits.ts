@@ -1,10 +1,9 @@
 // Stores synthetic commits, which describe a restored stack as if it came from git.
 import { createHash } from 'node:crypto';
 import { canonicalJson } from '../engine/digest.ts';
-import type { Store } from '../ports/store.ts';
+import { parseArchivePin } from './codecs/archive-pin.ts';
 import type { SyntheticCommit, SyntheticFile } from './records/synthetic-commit.ts';
-
-const syntheticCommitKey = (commit: string): string => `restored/${commit}`;
+import type { State } from './state.ts';
 
 export const sha1 = (bytes: string | Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
 
@@ -22,29 +21,22 @@ export const createSyntheticFile = (path: string, text: string): SyntheticFile =
   text,
 });
 
-export const putSyntheticCommit = (store: Store, synthetic: SyntheticCommit): string => {
+export const putSyntheticCommit = (state: State, synthetic: SyntheticCommit): string => {
   const commit = computeSyntheticId(synthetic);
-  store.putValue(syntheticCommitKey(commit), synthetic);
+  state.archive.syntheticCommits.put(commit, synthetic);
   return commit;
 };
 
-export const getSyntheticCommit = (store: Store, commit: string): SyntheticCommit | null =>
-  (store.value(syntheticCommitKey(commit)) as SyntheticCommit | undefined) ?? null;
-
 /** Deletes the stack's synthetic commits, except those in `needed`. */
-export function deleteSyntheticCommits(store: Store, stack: string, needed: ReadonlySet<string>): void {
-  for (const [key, synthetic] of store.values('restored/')) {
-    const commit = key.slice('restored/'.length);
-    if ((synthetic as SyntheticCommit).stack === stack && !needed.has(commit)) store.deleteValue(key);
-  }
+export function deleteSyntheticCommits(state: State, stack: string, needed: ReadonlySet<string>): void {
+  const { syntheticCommits } = state.archive;
+  for (const [commit, synthetic] of syntheticCommits.entries())
+    if (synthetic.stack === stack && !needed.has(commit)) syntheticCommits.delete(commit);
 }
 
 /** Unpins the archives that no synthetic commit references any more. */
-export function releaseRestorePins(store: Store): void {
-  const needed = new Set(
-    ([...store.values('restored/').values()] as SyntheticCommit[]).map((commit) => commit.archive),
-  );
-  for (const [key, reason] of store.values('archive-pin/'))
-    if (/ is restored from it$/.test(String(reason)) && !needed.has(key.slice('archive-pin/'.length)))
-      store.deleteValue(key);
+export function releaseRestorePins(state: State): void {
+  const needed = new Set(state.archive.syntheticCommits.list().map((commit) => commit.archive));
+  for (const [archive, reason] of state.archive.pins.entries())
+    if (parseArchivePin(reason)?.kind === 'restored' && !needed.has(archive)) state.archive.pins.delete(archive);
 }

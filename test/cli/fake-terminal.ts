@@ -3,6 +3,7 @@ import { PassThrough } from 'node:stream';
 import { App } from '../../src/app/app.ts';
 import { type CliOptions, runCli } from '../../src/cli/cli.ts';
 import { Io } from '../../src/cli/io.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
 import type { SimEnvironment } from '../sim/sim-environment.ts';
 
 export interface CliResult {
@@ -41,7 +42,7 @@ class Sink extends PassThrough {
 
 /** If `sim` is null, the command fails when it tries to open the state directory. */
 export async function windlass(
-  sim: Pick<SimEnvironment, 'deps' | 'run'> | null,
+  sim: (Pick<SimEnvironment, 'run'> & { readonly deps: Dependencies }) | null,
   argv: readonly string[],
   options: TerminalOptions = {},
 ): Promise<CliResult> {

@@ -21,11 +21,8 @@ import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../src/operations/source/accept-revision.ts';
-import type { Store } from '../../src/ports/store.ts';
-import { getGeneration } from '../../src/state/data-generations.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { State } from '../../src/state/state.ts';
-import { getSyntheticCommit } from '../../src/state/synthetic-commits.ts';
 import { never, RestoreWorld } from '../sim/restore-world.ts';
 
 const COMPOSE =
@@ -94,7 +91,7 @@ describe('a stack created by a request', () => {
 
   /** Starts a backup as another process, which hangs while the service is quiesced. */
   async function hungBackup(world: RestoreWorld, stack: string): Promise<void> {
-    const store: Store = openStore({ directory: world.sim.dir });
+    const store = openStore({ directory: world.sim.dir });
     cleanups.push(() => store.close());
     const { deps } = world.sim;
     const reading = Promise.withResolvers<void>();
@@ -138,9 +135,9 @@ describe('a stack created by a request', () => {
     'is not healed if it belongs to a first boot or a drill: %o',
     async (kind) => {
       const world = await cloned();
-      const { store } = world.sim.deps;
+      const { store, state } = world.sim.deps;
       const { revision } = store.applied('shop2')!;
-      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
+      store.putValue(`restored/${revision}`, { ...state.archive.syntheticCommits.get(revision)!, ...kind });
       const log = await startController(world);
       world.sim.world.stop(CONTAINER);
       for (let steps = 0; steps < 20; steps++) await world.sim.run(world.sim.clock.sleep(500));
@@ -270,23 +267,23 @@ describe('a stack created by a request', () => {
     });
     const { removed, failures } = await world.sim.run(pruneStacks(cliCtx, digest, never, never, ['shop2']));
     expect([removed.map(({ stack }) => stack), failures]).toEqual([['shop2'], new Map()]);
-    const { store } = world.sim.deps;
+    const { store, state } = world.sim.deps;
     expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
     expect(world.sim.world.container('shop-web-1').state).toBe('running');
     const volumes = () => [...world.sim.world.engine.volumes.keys()].filter((name) => name.startsWith('shop2'));
     expect(volumes()).toHaveLength(1);
-    expect(getGeneration(store, 'shop2')).not.toBeNull();
+    expect(state.stack.generations.get('shop2')).not.toBeNull();
     await purged(world);
-    expect([volumes(), getGeneration(store, 'shop2'), names(world)]).toEqual([[], null, ['shop']]);
+    expect([volumes(), state.stack.generations.get('shop2'), names(world)]).toEqual([[], null, ['shop']]);
   });
 
   it.each([{ isolated: true }, { enclosed: [] }])(
     'cannot be pruned if it belongs to a first boot or a drill: %o',
     async (kind) => {
       const world = await cloned();
-      const { store } = world.sim.deps;
+      const { store, state } = world.sim.deps;
       const { revision } = store.applied('shop2')!;
-      store.putValue(`restored/${revision}`, { ...getSyntheticCommit(store, revision)!, ...kind });
+      store.putValue(`restored/${revision}`, { ...state.archive.syntheticCommits.get(revision)!, ...kind });
       await expect(previewPrune(new OperationContext(world.sim.deps), ['shop2'])).rejects.toMatchObject({
         code: 'LOCK_HELD',
       });
@@ -296,11 +293,11 @@ describe('a stack created by a request', () => {
   it('loses its stored state after a purge and is not redeployed empty', async () => {
     const world = await cloned();
     await world.sim.run(acceptRevision(world.sim.deps, await world.sim.source.fetch()));
-    const { store, engine: runtime } = world.sim.deps;
+    const { store, state, engine: runtime } = world.sim.deps;
     store.putHold('shop2', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     await world.sim.run(runtime.down('shop2', never));
     await purged(world);
-    expect([names(world), store.holds('shop2'), getGeneration(store, 'shop2')]).toEqual([['shop'], [], null]);
+    expect([names(world), store.holds('shop2'), state.stack.generations.get('shop2')]).toEqual([['shop'], [], null]);
     await startController(world);
     await world.sim.run(world.sim.clock.sleep(5_000));
     expect(names(world).filter((name) => !name.startsWith('@'))).toEqual(['shop']);
@@ -369,7 +366,7 @@ describe('a stack that was restored', () => {
       const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
       if (result.kind === 'wait') throw new Error(result.why);
       await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));
-      const { folders } = getGeneration(deps.store, 'shop')!;
+      const { folders } = deps.state.stack.generations.get('shop')!;
       expect(Object.keys(folders)).toHaveLength(1);
       await push({ 'stacks/shop': null });
       const cliCtx = new OperationContext(deps);
@@ -379,7 +376,7 @@ describe('a stack that was restored', () => {
       if (facts.kind === 'wait') throw new Error(facts.why);
       await world.sim.run(purge(deps, facts.plan, never));
       expect([...world.sim.world.engine.volumes.keys()]).toEqual([]);
-      expect(getGeneration(deps.store, 'shop')).toEqual({ volumes: {}, folders });
+      expect(deps.state.stack.generations.get('shop')).toEqual({ volumes: {}, folders });
     } finally {
       world.dispose();
     }

@@ -1,13 +1,12 @@
 // Runs or resumes restore ID and prints its number of mutating calls. A TARGET other than STACK runs a recovery.
 // Arguments: STATE URL STACK TARGET ARCHIVE ID [KILL_AT]. The process sends itself SIGKILL before call KILL_AT.
-
+import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { planRecover } from '../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../src/operations/restore/recover/recover.ts';
 import { restore, resumeRestore } from '../../src/operations/restore/restore.ts';
-import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import type { RecoverPlan } from '../../src/state/records/recover.ts';
 import { State } from '../../src/state/state.ts';
 
@@ -39,7 +38,8 @@ const deps = await openDependencies({
   settleMs: 100,
   settleSamples: 2,
 });
-const { store, engine: runtime, payloads, vault, files } = deps;
+const store = openStore({ directory: stateDir });
+const { engine: runtime, payloads, vault, files } = deps;
 const ctx = new OperationContext({
   ...deps,
   store: withKillPoint(store),
@@ -54,17 +54,17 @@ const backup = (): Promise<string> => Promise.reject(new Error('no safety archiv
 const PLAN = `plan-of-test/${id}`;
 try {
   if (target !== stack) {
-    let plan = deps.store.value(PLAN) as RecoverPlan | undefined;
+    let plan = store.value(PLAN) as RecoverPlan | undefined;
     if (plan === undefined) {
       const wanted = { stacks: [stack], archive, rename: { [stack]: target } };
       const result = await planRecover(ctx, wanted, signal);
       if (result.kind === 'wait') throw new Error(result.why);
       plan = result.plan;
-      deps.store.putValue(PLAN, plan);
+      store.putValue(PLAN, plan);
     }
     calls = 0;
     await recover(ctx, plan, { signal, backup, id });
-  } else if (getRestoreRecord(deps, id)) await resumeRestore(ctx, id, { signal, backup });
+  } else if (deps.state.request.restores.get(id)) await resumeRestore(ctx, id, { signal, backup });
   else {
     const result = await planRestore(ctx, { stack, archive, safety: 'none' }, signal);
     if (result.kind === 'wait') throw new Error(result.why);
@@ -73,5 +73,6 @@ try {
   }
 } finally {
   console.log(calls);
+  store.close();
   await deps.close();
 }

@@ -12,7 +12,6 @@ import { OperationContext } from '../../src/operations/context.ts';
 import { drill } from '../../src/operations/restore/drill/drill.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { listRetainedData } from '../../src/state/data-generations.ts';
 import { docker, Fleet } from '../e2e/fleet.ts';
 
 const STACK = 'wlt-sealed';
@@ -142,7 +141,7 @@ it('restores in place without touching the overlay, and seals the files again in
   await restoreAs(STACK);
   expect(readValues(STACK)).toBe(ARCHIVED);
   expect(readFileSync(join(overlay, 'a/b/shop/data/rows'), 'utf8')).toBe('rows-new\n');
-  expect(listRetainedData(ctx.deps.store)).toEqual([]);
+  expect(ctx.deps.state.volume.retained.list()).toEqual([]);
   ({ archive } = await backup(ctx, STACK, { signal }));
   await expectSealed(archive);
 });

@@ -24,7 +24,7 @@ import type { HookPorts } from '../../src/ports/hooks.ts';
 import type { JobInput, JobRunner } from '../../src/ports/job-runner.ts';
 import { resolveHookRef } from '../../src/refs/hook.ts';
 import { createRefs } from '../../src/refs/registry.ts';
-import { createHookJournal } from '../../src/state/hook-journal.ts';
+import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from '../sim/docker/container-engine.ts';
 import { openSimJobRunner } from '../sim/docker/job-runner.ts';
 import { SimWorld } from '../sim/docker/world.ts';
@@ -424,7 +424,7 @@ describe.each([
       const refs = createRefs({ hook: resolveHookRef, node: nothing, cluster: nothing, dns: nothing, stack: nothing });
       const deps = {
         ports: stack.ports,
-        journal: createHookJournal(store),
+        journal: new State(store).hookJournal,
         clock,
         refs,
         redact: (text: string) => text,

@@ -2,8 +2,6 @@
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
-import { getRecoverRecord } from '../../src/operations/restore/recover/recover.ts';
-import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 import { entry } from '../program.ts';
 
@@ -92,7 +90,7 @@ describe('a restore whose process is killed', () => {
           stateDir: fleet.state,
           source: { name: 'main', url: fleet.bare, ref: 'main' },
         });
-        const record = getRestoreRecord(deps, id);
+        const record = deps.state.request.restores.get(id);
         await deps.close();
         expect([at, record?.phase]).toEqual([at, found[0] === 'archived' ? 'done' : 'failed']);
         ends.push(`${at}: ${found[0] === 'archived' ? 'the archived data' : 'the live data'}`);
@@ -123,7 +121,7 @@ describe('a restore whose process is killed', () => {
           stateDir: fleet.state,
           source: { name: 'main', url: fleet.bare, ref: 'main' },
         });
-        const outcome = getRecoverRecord(deps, id)?.outcomes[target]?.state;
+        const outcome = deps.state.request.recoveries.get(id)?.outcomes[target]?.state;
         await deps.close();
         expect([at, outcome, readContents(target)], resumed.err).toEqual([at, 'done', ['archived']]);
         expect([inspect(`${STACK}-web-1`).Id, readContents()]).toEqual([original, ['running']]);

@@ -9,8 +9,6 @@ import { OperationContext } from '../../src/operations/context.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
-import { getRestoreRecord } from '../../src/operations/restore/restore-record.ts';
-import { listRetainedData } from '../../src/state/data-generations.ts';
 import type { RestoreRequest } from '../../src/state/records/restore-plan.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
@@ -131,12 +129,13 @@ describe('a restore', () => {
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('second');
     await run('in-place');
     expect(exec(`${STACK}-web-1`, 'cat', '/conf/from-git')).toBe('first');
-    expect(getRestoreRecord(deps, 'in-place')?.phase).toBe('done');
+    expect(deps.state.request.restores.get('in-place')?.phase).toBe('done');
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     expect(exec(`${STACK}-web-1`, 'ls', '/data')).toBe('file');
     expect((inspect(`${STACK}-web-1`)['Config'] as { Image: string }).Image).toBe('windlass-test/busybox:1');
     expect(
-      listRetainedData(deps.store)
+      deps.state.volume.retained
+        .list()
         .map((retained) => retained.kind)
         .sort(),
     ).toEqual(['folder', 'volume']);
@@ -211,7 +210,7 @@ describe('a restore', () => {
 
   it('can be undone from its safety archive, which has a fresh dump or else the raw files', async () => {
     const undo = async (id: string) => {
-      await run(`undo-${id}`, { stack: APP, archive: getRestoreRecord(deps, id)!.safetyArchive! });
+      await run(`undo-${id}`, { stack: APP, archive: deps.state.request.restores.get(id)!.safetyArchive! });
       return exec(`${APP}-db`, 'sh', '-c', 'ls /data; cat /data/*');
     };
     exec(`${APP}-db`, 'mv', '/data/file', '/data/beyond-dumping');
@@ -311,6 +310,6 @@ volumes:
       `${STACK}_data_g1`,
       `${STACK}_data_g2`,
     ]);
-    expect(getRestoreRecord(deps, 'failing')?.phase).toBe('failed');
+    expect(deps.state.request.restores.get('failing')?.phase).toBe('failed');
   }, 120_000);
 });

@@ -9,13 +9,12 @@ import { encodeManifest, type Manifest } from '../../src/core/archive/manifest.t
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { OperationContext } from '../../src/operations/context.ts';
-import type { Dependencies } from '../../src/operations/dependencies.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';
 import type { Scope, Vault } from '../../src/ports/vault.ts';
 import { State } from '../../src/state/state.ts';
 import { computeBlobOid } from '../../src/state/synthetic-commits.ts';
 import { CrashError } from './docker/world.ts';
-import { SimEnvironment } from './sim-environment.ts';
+import { type SimDependencies, SimEnvironment } from './sim-environment.ts';
 
 export const never = new AbortController().signal;
 const sha = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex');
@@ -102,7 +101,7 @@ export class RestoreWorld {
     const reads =
       /^(find|mark|list|read|inspectVolume|volumeSizeBytes|diskOf|sweepHelpers|close|info|observe|events|resolve|logs)/;
     const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
-    const opened: Dependencies = {
+    const opened: SimDependencies = {
       ...deps,
       store,
       state: new State(store),

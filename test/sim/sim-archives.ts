@@ -7,7 +7,6 @@ import { exportArchive, importArchive } from '../../src/adapters/archive/export-
 import { openSigningKey, verifyManifestSignature } from '../../src/adapters/archive/signing.ts';
 import { streamRegularFile, writeStreamAtomically } from '../../src/adapters/files/stream-file.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { TRUSTED_KEYS } from '../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import type { ArchiveBackend } from '../../src/ports/archive-backend.ts';
@@ -38,7 +37,7 @@ export class SimArchives {
   }
 
   /** Installs the archives and any overrides in the environment's dependencies. Call it again after each `crash()`. */
-  open(overrides: Partial<Dependencies> = {}): void {
+  open(overrides: Partial<Omit<Dependencies, 'store'>> = {}): void {
     this.#sim.deps = { ...this.#sim.deps, payloads: this.payloads(), archives: this.#archives(), ...overrides };
     this.#sim.ctx = new OperationContext(this.#sim.deps);
   }
@@ -116,7 +115,7 @@ export class SimArchives {
       verifyManifestSignature(bytes, signature, [
         key.publicKey,
         ...extraKeys,
-        ...((this.#sim.deps.store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? []),
+        ...(this.#sim.deps.state.archive.trustedKeys.get() ?? []),
       ]);
     return {
       store,

@@ -13,6 +13,7 @@ import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
 import { needsWork } from '../../src/operations/reconcile/needs-work.ts';
+import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
 import { openSimJobRunner } from './docker/job-runner.ts';
@@ -21,6 +22,11 @@ import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 
+/** Tests may read and write raw keys, to check the stored format or to set up old and damaged state. */
+export interface SimDependencies extends Dependencies {
+  readonly store: StateStore;
+}
+
 export class SimEnvironment {
   readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-sim-'));
   readonly clock: SimulatedClock;
@@ -28,7 +34,7 @@ export class SimEnvironment {
   readonly source = new MemorySource();
   readonly hidden: string[] = [];
   hostFiles = new LocalHostFiles();
-  deps: Dependencies;
+  deps: SimDependencies;
   ctx: OperationContext;
 
   constructor(seed = 1) {
@@ -38,7 +44,7 @@ export class SimEnvironment {
     this.ctx = new OperationContext(this.deps);
   }
 
-  #open(): Dependencies {
+  #open(): SimDependencies {
     const store = openStore({ directory: this.dir });
     return {
       clock: this.clock,

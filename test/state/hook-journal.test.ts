@@ -1,21 +1,10 @@
 import { expect, it } from 'vitest';
 import type { HookState } from '../../src/core/hook/run-state.ts';
-import { createHookJournal } from '../../src/state/hook-journal.ts';
 import { RUN } from '../sim/hook-world.ts';
-
-function memory() {
-  const values = new Map<string, string>();
-  return {
-    value: (key: string) => (values.has(key) ? JSON.parse(values.get(key)!) : undefined),
-    putValue: (key: string, value: unknown) => void values.set(key, JSON.stringify(value)),
-    deleteValue: (key: string) => void values.delete(key),
-    values: (prefix: string) =>
-      new Map([...values].filter(([key]) => key.startsWith(prefix)).map(([key, text]) => [key, JSON.parse(text)])),
-  };
-}
+import { openTestState } from './open-test-state.ts';
 
 it('keeps runs until they are cleared, and keeps their logs afterwards', () => {
-  const journal = createHookJournal(memory());
+  const journal = openTestState().state.hookJournal;
   const state = { version: 1, run: RUN } as unknown as HookState;
   expect(journal.load('k')).toBeNull();
   journal.save('k', state);
@@ -32,7 +21,7 @@ it('keeps runs until they are cleared, and keeps their logs afterwards', () => {
 });
 
 it('keeps the `once` marker only for the latest definition of an action', () => {
-  const journal = createHookJournal(memory());
+  const journal = openTestState().state.hookJournal;
   const ran = { digest: 'd', halted: false, outputs: {} };
   journal.saveRanOnce('sso/post_install/3/aaa', ran);
   journal.saveRanOnce('sso/post_install/3/then/1/ccc', ran);

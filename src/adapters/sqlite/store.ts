@@ -4,7 +4,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
-import type { JournalEntry, Lease, Store } from '../../ports/store.ts';
+import type { JournalEntry, Lease, StateStore } from '../../ports/store.ts';
 import { openDatabase, type Row } from './database.ts';
 import { openDocumentTable } from './documents.ts';
 import { DOCUMENT_TABLES, STORE_SCHEMA } from './schema.ts';
@@ -20,8 +20,6 @@ export interface StoreLimits {
 
 const LIMITS: StoreLimits = { events: 10_000, runsPerStack: 200, journalsPerStack: 5, orphanedEntries: 10_000 };
 
-/** Keys of the form `<prefix>/<stack>/…` are deleted with their stack. */
-const STACK_KEY_PREFIXES = ['hook-run', 'hook-once', 'hook-log', 'writable'];
 /** Old events and orphaned journal entries are trimmed once in this many writes. */
 const WRITES_PER_TRIM = 1_024;
 
@@ -35,7 +33,7 @@ export interface StoreInput {
 }
 
 /** Throws STATE_TOO_NEW, STATE_CORRUPT, FILES_FAILED or LOCK_HELD, leaving the file unchanged. */
-export function openStore(input: StoreInput): Store {
+export function openStore(input: StoreInput): StateStore {
   const limits = { ...LIMITS, ...input.limits };
   const database = openDatabase({
     directory: input.directory,
@@ -192,10 +190,14 @@ export function openStore(input: StoreInput): Store {
               : selectRuns.all.all(limit);
       return rows.map((row) => JSON.parse(String(row['body'])) as RunRecord);
     },
-    deleteStack(stack) {
+    deleteStack(stack, values) {
       database.write('disk', () => {
         for (const statement of deleteDocuments) statement.run(stack);
-        for (const prefix of STACK_KEY_PREFIXES) deleteValuesFrom.run(`${prefix}/${stack}/`, `${prefix}/${stack}0`);
+        for (const selection of values) {
+          if ('key' in selection) deleteValue.run(selection.key);
+          // `0` is the character after the slash, so it ends the range.
+          else deleteValuesFrom.run(`${selection.below}/`, `${selection.below}0`);
+        }
       });
       for (const table of documentTables) table.evict(stack);
     },

@@ -15,7 +15,7 @@ export async function backUpStack(
   { signal, note }: Call,
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
-  if (!isInInventory(ctx.deps.store, stack)) throw stackNotDeployedFault(stack);
+  if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
   return backup(ctx, stack, { signal, note });
 }
 

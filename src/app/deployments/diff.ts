@@ -40,7 +40,7 @@ export async function diffStack(
 export async function evaluateStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
   const snapshot = await fetchFleet(ctx);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
-  if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
+  if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
     return requireEvaluation(name, await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name])));
   const { evaluations, rejection } = await createPlan(ctx, [name]);
   if (rejection) throw rejection;

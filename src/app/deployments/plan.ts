@@ -65,7 +65,7 @@ export async function createPlan(
   const names = stacks.length > 0 ? stacks : declared;
   // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
   const index = await ctx.observer.observe(declared);
-  const inventory = listInventory(ctx.deps.store);
+  const inventory = listInventory(ctx.deps);
   const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const outgoing = prune ? listUnguarded(prunePlan) : [];
   const evaluations = await ctx.revisions.evaluate(names, snapshot, index, {
@@ -94,7 +94,7 @@ export async function createPlan(
     rejection,
     layers,
     prunePlan,
-    byRequest: listRequestStacks(ctx.deps.store, snapshot.fleet).map(({ stack }) => stack),
+    byRequest: listRequestStacks(ctx.deps, snapshot.fleet).map(({ stack }) => stack),
     handovers,
     digest,
   };

@@ -32,15 +32,15 @@ export async function previewPrune(
   const snapshot = await fetchFleet(ctx);
   const rejection = await checkRevision(ctx, snapshot.revision.commit);
   if (rejection) throw rejection;
-  const { store, settings } = ctx.deps;
-  const inventory = listInventory(store);
+  const { state, settings } = ctx.deps;
+  const inventory = listInventory(ctx.deps);
   const prunePlan =
     names.length > 0
       ? planNamedPrune(snapshot.fleet, inventory, names)
       : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
   for (const name of names) assertNotRestoring(ctx, name);
   for (const applied of names.length > 0 ? prunePlan.removable : [])
-    if (isTemporaryStack(store, applied))
+    if (isTemporaryStack(state, applied))
       throw new Fault(
         'LOCK_HELD',
         `cannot prune stack ${applied.stack}: it belongs to a restore or a drill, which will remove it`,
@@ -49,7 +49,7 @@ export async function previewPrune(
   return {
     revision: snapshot.revision.commit,
     prunePlan,
-    byRequest: listRequestStacks(store, snapshot.fleet).map(({ stack }) => stack),
+    byRequest: listRequestStacks(ctx.deps, snapshot.fleet).map(({ stack }) => stack),
     lostHooks: (await previewUninstallHooks(ctx, prunePlan)).lost,
     orphans: listOrphanedVolumes(ctx.deps),
     blocker: unreadable ? new Fault('PRUNE_GUARD', `cannot load the fleet: ${unreadable.summary}`) : null,
@@ -77,7 +77,7 @@ export async function pruneStacks(
     signal,
     stop,
     onRemoved: (applied) => {
-      if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.store, applied.stack, false);
+      if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.state, applied.stack, false);
     },
   });
 }

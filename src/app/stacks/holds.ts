@@ -2,12 +2,10 @@
 import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import { REQUEST_INTENT_PREFIX } from '../../operations/archive/catalog.ts';
 import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import { isLocked } from '../../state/leases.ts';
-import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
@@ -47,23 +45,22 @@ function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
 
 /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
 export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
-  const { store } = ctx.deps;
+  const { store, state } = ctx.deps;
   assertNotRestoring(ctx, stack);
   assertNotMoving(ctx, stack);
   abandonMove(ctx, stack);
   const lifted = store.holds(stack);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
-  store.deleteValue(`refused/${stack}`);
+  state.stack.rollbacks.delete(stack);
   return lifted;
 }
 
 /** Also checks the stored requests, because the source stack has a quiesce record during only a part of a move. */
 function assertNotMoving(ctx: OperationContext, stack: string): void {
-  const { trust, store } = ctx.deps;
-  const moves = [...store.values(REQUEST_INTENT_PREFIX)].flatMap(([key, work]) => {
-    const { operation, plan } = work as RequestOperation;
-    return operation === 'move' && plan.stack === stack ? [key.slice(REQUEST_INTENT_PREFIX.length)] : [];
-  });
+  const { trust } = ctx.deps;
+  const moves = [...ctx.deps.state.request.intents.entries()].flatMap(([id, { operation, plan }]) =>
+    operation === 'move' && plan.stack === stack ? [id] : [],
+  );
   const quiescedBy = getActiveMove(ctx, stack);
   for (const move of quiescedBy === null ? moves : [quiescedBy, ...moves]) {
     const state = trust?.ledger?.snapshot(move)?.state;

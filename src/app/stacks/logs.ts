@@ -31,7 +31,7 @@ export async function streamLogs(
   );
   if (containers.length === 0) {
     await requireStack(ctx, stack);
-    if (!isInInventory(ctx.deps.store, stack)) throw stackNotDeployedFault(stack);
+    if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
     throw new Fault('NOT_FOUND', `${service ? `service ${service} of ` : ''}stack ${stack} has no containers`);
   }
   await hideDeployedSecrets(ctx, stack);

@@ -13,7 +13,7 @@ export function resolveRootAlias(
   ctx: OperationContext,
   { deployedOnly }: { readonly deployedOnly: boolean },
 ): Promise<string> {
-  return findRootStack(ctx.deps.store, deployedOnly ? null : async () => (await fetchFleet(ctx)).fleet);
+  return findRootStack(ctx.deps, deployedOnly ? null : async () => (await fetchFleet(ctx)).fleet);
 }
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
@@ -25,7 +25,7 @@ export async function requireStack(ctx: OperationContext, name: string): Promise
 }
 
 export function createUnknownStackFault(ctx: OperationContext, name: string, snapshot: FleetSnapshot): Fault {
-  if (listRequestStacks(ctx.deps.store, snapshot.fleet).some(({ stack }) => stack === name))
+  if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
     return new Fault(
       'NOT_FOUND',
       `stack ${name} was created by a request and is not declared in git; run \`windlass diff ${name}\` to see its drift, or \`windlass prune ${name}\` to remove it`,

@@ -14,7 +14,7 @@ export async function renderStack(
   { stack: name }: StackInput,
 ): Promise<Detailed<unknown, readonly Diagnostic[]>> {
   const newest = await fetchFleet(ctx);
-  const requestStack = listRequestStacks(ctx.deps.store, newest.fleet).find((applied) => applied.stack === name);
+  const requestStack = listRequestStacks(ctx.deps, newest.fleet).find((applied) => applied.stack === name);
   const snapshot = requestStack ? await ctx.reader.read(requestStack.revision) : newest;
   const stack = snapshot.fleet.stacks.get(name);
   const errors = snapshot.fleet.broken.get(name);

@@ -1,7 +1,6 @@
 // Traces containers to the commit that deployed them.
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { getSyntheticCommit } from '../../state/synthetic-commits.ts';
 
 export interface ContainerTrace {
   readonly container: string;
@@ -42,7 +41,7 @@ export async function traceContainers(
         author: commit?.author ?? '',
         // A synthetic commit is not a git object and has no signature.
         signer:
-          commit && !getSyntheticCommit(ctx.deps.store, commit.id)
+          commit && !ctx.deps.state.archive.syntheticCommits.get(commit.id)
             ? await identifyCommitSigner(ctx.deps, commit.id)
             : null,
       };

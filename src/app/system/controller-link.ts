@@ -2,14 +2,13 @@
 
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { ReconcileTriggers } from '../../state/reconcile-triggers.ts';
 
 /** A controller counts as stopped after this long without a heartbeat, even if it ran on another host. */
 const HEARTBEAT_TIMEOUT_MS = 15_000;
 
 /** The controller that runs on this state directory, if any. */
 export function findController(ctx: OperationContext): { readonly owner: string; readonly sinceMs: number } | null {
-  const stored = ctx.deps.store.value('controller') as { owner: string; sinceMs: number; beatMs?: number } | undefined;
+  const stored = ctx.deps.state.controller.heartbeat.get();
   if (!stored || ctx.deps.settings.hasEnded(stored.owner)) return null;
   return ctx.deps.clock.nowMs() - (stored.beatMs ?? stored.sinceMs) < HEARTBEAT_TIMEOUT_MS ? stored : null;
 }
@@ -25,8 +24,8 @@ export async function triggerReconcile(
   timeoutMs: number,
 ): Promise<boolean> {
   if (!findController(ctx)) return false;
-  const { store, clock } = ctx.deps;
-  const triggers = new ReconcileTriggers(store);
+  const { state, clock } = ctx.deps;
+  const triggers = state.openReconcileTriggers();
   const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
   triggers.add(trigger);
   const deadlineMs = clock.nowMs() + timeoutMs;

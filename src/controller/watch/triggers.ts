@@ -1,5 +1,6 @@
 // Queues the reconciles that other processes ask for.
-import { type ReconcileTrigger, ReconcileTriggers } from '../../state/reconcile-triggers.ts';
+
+import type { ReconcileTrigger } from '../../state/records/reconcile-trigger.ts';
 import type { ControllerScope } from '../scope.ts';
 
 const TRIGGER_POLL_MS = 200;
@@ -8,7 +9,7 @@ export async function watchTriggers(
   { deps, revision, queue, reporter, stop }: ControllerScope,
   refresh: (trigger: string) => Promise<void>,
 ): Promise<void> {
-  const stored = new ReconcileTriggers(deps.store);
+  const stored = deps.state.openReconcileTriggers();
   const { clock } = deps;
   while (!stop.aborted) {
     try {

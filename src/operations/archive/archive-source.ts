@@ -5,9 +5,8 @@ import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
-import type { Store } from '../../ports/store.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
-import { computeBlobOid, computeSyntheticId, getSyntheticCommit, sha1 } from '../../state/synthetic-commits.ts';
+import { computeBlobOid, computeSyntheticId, sha1 } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
@@ -15,7 +14,6 @@ import { openContent } from './sealed-content.ts';
 export class ArchiveSource implements Source {
   readonly #upstream: Source;
   readonly #deps: Dependencies;
-  readonly #store: Store;
   readonly #archives: ArchiveStore;
   readonly #planned = new Map<string, { readonly made: SyntheticCommit; readonly generation: Generation | null }>();
   readonly #byOid = new Map<string, SyntheticFile>();
@@ -24,7 +22,6 @@ export class ArchiveSource implements Source {
   constructor(deps: Dependencies, archives: ArchiveStore) {
     this.#deps = deps;
     this.#upstream = deps.source;
-    this.#store = deps.store;
     this.#archives = archives;
   }
 
@@ -131,7 +128,7 @@ export class ArchiveSource implements Source {
     if (planned) return planned;
     const cached = this.#cache.get(commit);
     if (cached) return cached;
-    const synthetic = getSyntheticCommit(this.#store, commit);
+    const synthetic = this.#deps.state.archive.syntheticCommits.get(commit);
     if (synthetic) this.#cache.set(commit, synthetic);
     return synthetic;
   }
@@ -140,7 +137,7 @@ export class ArchiveSource implements Source {
   #indexFiles(): void {
     const all = [
       ...[...this.#planned.values()].map(({ made: synthetic }) => synthetic),
-      ...([...this.#store.values('restored/').values()] as SyntheticCommit[]),
+      ...this.#deps.state.archive.syntheticCommits.list(),
     ];
     for (const { files } of all)
       for (const file of files) if (file.text !== undefined || file.blob) this.#byOid.set(file.oid, file);

@@ -5,30 +5,15 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
-import type { GroupBackupProgress, LastBackup } from '../../state/records/backup.ts';
-import type { CloneRecord } from '../../state/records/clone.ts';
-import type { RequestOperation } from '../../state/records/request-intent.ts';
-import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
-import { GROUP_BACKUP_EXPIRY_MS, GROUP_BACKUP_PREFIX } from '../backup/backup-group.ts';
-import { backupDurationKey, formatBackupRunMessage, lastBackupKey } from '../backup/backup-record.ts';
+import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
+import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
+import { GROUP_BACKUP_EXPIRY_MS } from '../backup/backup-group.ts';
 import { getBackupSettings } from '../backup/backup-settings.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { lastVerifiedKey, listActiveDrills } from '../restore/drill/drill-record.ts';
-import { listUnfinishedRestores, restorePin } from '../restore/restore-record.ts';
+import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
-import {
-  clearVerification,
-  damagedKey,
-  getDamagedTime,
-  getLastDrillTime,
-  getLastVerifyTime,
-  markAffectedArchives,
-  markVerified,
-} from './verification-records.ts';
-
-/** The state key for the base64 public keys of other controllers that the operator trusts. */
-export const TRUSTED_KEYS = 'archive-keys';
+import { clearVerification, markAffectedArchives, markVerified } from './verification-records.ts';
 
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;
@@ -91,10 +76,10 @@ export class ArchiveCatalog {
       )
       .map((listed) => ({
         listed,
-        readAtMs: getLastVerifyTime(this.#deps, listed.id),
-        verifiedAtMs: getLastDrillTime(this.#deps, listed.id),
-        damagedAtMs: this.#isReplica ? null : getDamagedTime(this.#deps, listed.id),
-        durationMs: (this.#deps.store.value(backupDurationKey(listed.id)) as number | undefined) ?? null,
+        readAtMs: this.#deps.state.archive.verifiedAtMs.get(listed.id),
+        verifiedAtMs: this.#deps.state.archive.drilledAtMs.get(listed.id),
+        damagedAtMs: this.#isReplica ? null : this.#deps.state.archive.damagedAtMs.get(listed.id),
+        durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
         wasOf: listed.kind === 'damaged' ? findStack(listed.id) : null,
       }));
@@ -102,19 +87,14 @@ export class ArchiveCatalog {
 
   /** Finds an archive's stack without its manifest, using group archives, last-backup records and the run history. */
   #buildStackLookup(entries: readonly ArchiveStoreEntry[]): (id: string) => string | null {
-    const { store } = this.#deps;
+    const { store, state } = this.#deps;
     const known = new Map<string, string>();
-    for (const prefix of [lastVerifiedKey(''), lastBackupKey('')])
-      for (const [key, value] of store.values(prefix))
-        known.set((value as Pick<LastBackup, 'archive'>).archive, key.slice(prefix.length));
+    for (const repository of [state.stack.lastPassedDrills, state.stack.lastBackups])
+      for (const [stack, { archive }] of repository.entries()) known.set(archive, stack);
     for (const entry of entries)
       if (entry.kind === 'group') for (const { archive, stack } of entry.members) known.set(archive, stack);
-    const stackByRunMessage = new Map(
-      store
-        .runs({ outcome: 'succeeded', limit: MAX_RUNS })
-        .flatMap(({ operation, message, stack }) => (operation === 'backup' ? [[message, stack] as const] : [])),
-    );
-    return (id) => known.get(id) ?? stackByRunMessage.get(formatBackupRunMessage(id)) ?? null;
+    const findInHistory = indexBackupRuns(store.runs({ outcome: 'succeeded', limit: MAX_RUNS }));
+    return (id) => known.get(id) ?? findInHistory(id);
   }
 
   /**
@@ -146,11 +126,11 @@ export class ArchiveCatalog {
     const verification = await this.#archiveStore.verify(id, signal);
     // The stored result describes the primary copy only.
     if (this.#isReplica) return verification;
-    const { store, clock } = this.#deps;
+    const { state, clock } = this.#deps;
     if (verification.wrong.length === 0)
       for (const verifiedId of [id, ...(await this.#listGroupMembers(id))])
-        markVerified(store, verifiedId, clock.nowMs());
-    else await markAffectedArchives(store, this.#archiveStore, id, verification.wrong, clock.nowMs());
+        markVerified(state, verifiedId, clock.nowMs());
+    else await markAffectedArchives(state, this.#archiveStore, id, verification.wrong, clock.nowMs());
     return verification;
   }
 
@@ -260,13 +240,12 @@ export class ArchiveCatalog {
   async #deleteArchive(id: string): Promise<void> {
     await this.#archiveStore.remove(id);
     if (this.#isReplica) return;
-    const { store } = this.#deps;
-    clearVerification(store, id);
-    store.deleteValue(damagedKey(id));
-    store.deleteValue(backupDurationKey(id));
-    for (const prefix of [lastBackupKey(''), lastVerifiedKey('')])
-      for (const [key, value] of store.values(prefix))
-        if ((value as Pick<LastBackup, 'archive'>).archive === id) store.deleteValue(key);
+    const { state } = this.#deps;
+    clearVerification(state, id);
+    state.archive.damagedAtMs.delete(id);
+    state.archive.backupDurationMs.delete(id);
+    for (const repository of [state.stack.lastBackups, state.stack.lastPassedDrills])
+      for (const [stack, { archive }] of repository.entries()) if (archive === id) repository.delete(stack);
   }
 
   #listRemovalWarnings(listed: ArchiveStoreEntry, entries: readonly ArchiveStoreEntry[]): readonly string[] {
@@ -279,7 +258,8 @@ export class ArchiveCatalog {
     );
     const remaining = backups.filter((entry) => entry.id !== id);
     const isVerified = (entry: ArchiveStoreEntry): boolean =>
-      getLastVerifyTime(this.#deps, entry.id) !== null || getLastDrillTime(this.#deps, entry.id) !== null;
+      this.#deps.state.archive.verifiedAtMs.get(entry.id) !== null ||
+      this.#deps.state.archive.drilledAtMs.get(entry.id) !== null;
     return [
       ...(remaining.length === 0 ? [`this store has no other backup of ${stack}`] : []),
       ...(remaining.length > 0 && backups[0]?.id === id ? [`it is the newest backup of ${stack}`] : []),
@@ -299,7 +279,7 @@ export class ArchiveCatalog {
   ): ReturnType<ArchiveBackend['importFrom']> {
     const result = await this.withTrustedKey(trust, (extraKeys) => this.#archives.importFrom(path, signal, extraKeys));
     // The import rewrote and verified every blob.
-    for (const id of [result.id, ...result.archives]) this.#deps.store.deleteValue(damagedKey(id));
+    for (const id of [result.id, ...result.archives]) this.#deps.state.archive.damagedAtMs.delete(id);
     return result;
   }
 
@@ -313,9 +293,9 @@ export class ArchiveCatalog {
   }
 
   #trustKey(key: string): void {
-    const { store } = this.#deps;
-    const known = (store.value(TRUSTED_KEYS) as readonly string[] | undefined) ?? [];
-    store.putValue(TRUSTED_KEYS, [...new Set([...known, key])]);
+    const { state } = this.#deps;
+    const known = state.archive.trustedKeys.get() ?? [];
+    state.archive.trustedKeys.put([...new Set([...known, key])]);
   }
 
   #toRetentionCandidate({ id, madeAtMs, purpose }: Archive): RetentionCandidate {
@@ -323,41 +303,37 @@ export class ArchiveCatalog {
       id,
       madeAtMs,
       purpose,
-      verifiedAtMs: getLastDrillTime(this.#deps, id),
-      readAtMs: getLastVerifyTime(this.#deps, id),
-      isDamaged: !this.#isReplica && getDamagedTime(this.#deps, id) !== null,
+      verifiedAtMs: this.#deps.state.archive.drilledAtMs.get(id),
+      readAtMs: this.#deps.state.archive.verifiedAtMs.get(id),
+      isDamaged: !this.#isReplica && this.#deps.state.archive.damagedAtMs.get(id) !== null,
     };
   }
 
   /** Maps each archive that a deployed stack or running operation needs to a description of that use. */
   async #findArchivesInUse(): Promise<ReadonlyMap<string, string>> {
-    const { store } = this.#deps;
-    const needed = new Map<string, string>();
-    for (const [key, reason] of store.values('archive-pin/'))
-      needed.set(key.slice('archive-pin/'.length), String(reason));
+    const { state } = this.#deps;
+    const needed = new Map(state.archive.pins.entries());
     // A pin stores only one reason and is released with it, so also check every other possible use of the archive.
-    for (const { archive, stack } of store.values('restored/').values() as Iterable<SyntheticCommit>)
-      needed.set(archive, restorePin(stack));
-    for (const { plan } of listUnfinishedRestores(this.#deps)) needed.set(plan.archive, restorePin(plan.target));
-    for (const { stack, archives } of listActiveDrills(store))
+    for (const { archive, stack } of state.archive.syntheticCommits.list())
+      needed.set(archive, formatArchivePin({ kind: 'restored', stack }));
+    for (const { plan } of listUnfinishedRestores(this.#deps))
+      needed.set(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
+    for (const { stack, archives } of state.archive.activeDrills.list())
       for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
-    for (const { id, archive, endedAtMs } of store.values('clone/').values() as Iterable<CloneRecord>)
+    for (const { id, archive, endedAtMs } of state.request.clones.list())
       if (endedAtMs === 0 && archive !== null && !this.#isRequestFinished(id)) needed.set(archive, `the request ${id}`);
-    for (const { group, sinceMs, archives } of store
-      .values(GROUP_BACKUP_PREFIX)
-      .values() as Iterable<GroupBackupProgress>)
+    for (const { group, sinceMs, archives } of state.archive.groupBackups.list())
       if (this.#deps.clock.nowMs() - sinceMs < GROUP_BACKUP_EXPIRY_MS)
         for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
     // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
     // start.
-    const intents = store.values(REQUEST_INTENT_PREFIX);
+    const intents = state.request.intents.entries();
     if (intents.size === 0) return needed;
     const { listOperationArchives } = await import('../requests/request-operation.ts');
-    for (const [key, work] of intents) {
-      const id = key.slice(REQUEST_INTENT_PREFIX.length);
+    for (const [id, work] of intents) {
       // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
       if (this.#isRequestFinished(id)) continue;
-      for (const archive of listOperationArchives(work as RequestOperation)) needed.set(archive, `the request ${id}`);
+      for (const archive of listOperationArchives(work)) needed.set(archive, `the request ${id}`);
     }
     return needed;
   }
@@ -403,9 +379,6 @@ export class ArchiveCatalog {
     }
   }
 }
-
-/** The prefix of `intentKey`. It is repeated here to avoid loading the request verification code. */
-export const REQUEST_INTENT_PREFIX = 'request-intent/';
 
 function describeArchive(listed: ArchiveStoreEntry): string {
   if (listed.kind === 'damaged') return `an unreadable archive: ${listed.why}`;

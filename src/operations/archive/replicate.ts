@@ -5,9 +5,9 @@ import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
+import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
-import { damagedKey } from './verification-records.ts';
 
 export interface ReplicaStatus {
   readonly name: string;
@@ -18,22 +18,24 @@ export interface ReplicaStatus {
   readonly has: ReadonlySet<string>;
 }
 
-const lastKey = (name: string): string => `replica-last/${name}`;
-const failingKey = (name: string): string => `replica-failing/${name}`;
-const replicatedPrefix = (name: string): string => `replica-has/${name}/`;
+const toCopyId = (replica: string, archive: string): string => `${replica}/${archive}`;
+
+/** Lists the archives that the replica is known to have. */
+function listKnownCopies(state: State, replica: string): readonly string[] {
+  const prefix = toCopyId(replica, '');
+  return [...state.archive.replicaCopies.entries(prefix).keys()].map((id) => id.slice(prefix.length));
+}
 
 /** Reads only the stored state and contacts no replica. */
 export function listReplicaStatuses({
   archives,
-  store,
-}: Pick<Dependencies, 'archives' | 'store'>): readonly ReplicaStatus[] {
+  state,
+}: Pick<Dependencies, 'archives' | 'state'>): readonly ReplicaStatus[] {
   return (archives?.replicas ?? []).map(({ name }) => ({
     name,
-    lastMs: (store.value(lastKey(name)) as number | undefined) ?? null,
-    failing: (store.value(failingKey(name)) as FailingReplica | undefined) ?? null,
-    has: new Set(
-      [...store.values(replicatedPrefix(name)).keys()].map((key) => key.slice(replicatedPrefix(name).length)),
-    ),
+    lastMs: state.archive.replicatedAtMs.get(name),
+    failing: state.archive.replicaFailures.get(name),
+    has: new Set(listKnownCopies(state, name)),
   }));
 }
 
@@ -77,10 +79,9 @@ export async function replicate(
   replica: Replica,
   options: ReplicateOptions,
 ): Promise<ReplicationResult> {
-  const { archives, store, clock } = deps;
+  const { archives, state, clock } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const { signal, note = () => {} } = options;
-  const prefix = replicatedPrefix(replica.name);
   const from = archives.own ?? archives.store;
   const listed = await from.list();
   const replicaIds = new Set(
@@ -88,10 +89,8 @@ export async function replicate(
   );
   // Delete the records of archives that either store no longer has.
   const primaryIds = new Set(listed.map((entry) => entry.id));
-  for (const key of store.values(prefix).keys()) {
-    const id = key.slice(prefix.length);
-    if (!replicaIds.has(id) || !primaryIds.has(id)) store.deleteValue(key);
-  }
+  for (const id of listKnownCopies(state, replica.name))
+    if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
   const wanted = options.ids ?? listed.filter(shouldReplicate).map((entry) => entry.id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
   const copied: string[] = [];
@@ -117,7 +116,7 @@ export async function replicate(
         failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
         continue;
       }
-    store.putValue(`${prefix}${id}`, clock.nowMs());
+    state.archive.replicaCopies.put(toCopyId(replica.name, id), clock.nowMs());
   }
   return { replica: replica.name, ...sum, archives: copied, failures };
 }
@@ -133,8 +132,8 @@ export async function replicateAndRecord(
   replica: Replica,
   options: ReplicateOptions,
 ): Promise<{ readonly done: ReplicationResult | null; readonly fault: Fault | null; readonly shouldReport: boolean }> {
-  const { store, clock } = deps;
-  const previous = (store.value(failingKey(replica.name)) as FailingReplica | undefined) ?? null;
+  const { state, clock } = deps;
+  const previous = state.archive.replicaFailures.get(replica.name);
   let done: ReplicationResult | null = null;
   let fault: Fault | null = null;
   try {
@@ -147,8 +146,8 @@ export async function replicateAndRecord(
     if (options.signal.aborted || fault.code === 'CANCELLED') return { done, fault, shouldReport: false };
   }
   if (fault === null) {
-    store.putValue(lastKey(replica.name), clock.nowMs());
-    store.deleteValue(failingKey(replica.name));
+    state.archive.replicatedAtMs.put(replica.name, clock.nowMs());
+    state.archive.replicaFailures.delete(replica.name);
     return { done, fault, shouldReport: previous !== null };
   }
   const failures = (previous?.failures ?? 0) + 1;
@@ -159,7 +158,7 @@ export async function replicateAndRecord(
     code: fault.code,
     message: deps.redact(fault.message),
   };
-  store.putValue(failingKey(replica.name), failing);
+  state.archive.replicaFailures.put(replica.name, failing);
   return { done, fault, shouldReport: previous?.code !== fault.code };
 }
 
@@ -187,7 +186,7 @@ export async function fetchFromReplica(
   });
   const parsed = readManifest((await to.manifest(id)).bytes);
   const members = parsed.kind === 'group' ? parsed.manifest.members.map((member) => member.archive) : [];
-  for (const archiveId of [id, ...members]) deps.store.deleteValue(damagedKey(archiveId));
+  for (const archiveId of [id, ...members]) deps.state.archive.damagedAtMs.delete(archiveId);
   return copied;
 }
 

@@ -3,24 +3,16 @@
 import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
-import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../dependencies.ts';
-import { drilledKey, getDrilledTime } from '../restore/drill/drill-record.ts';
+import type { State } from '../../state/state.ts';
 
-/** The state key for the time at which an archive last passed `backups verify`. */
-export const verifiedKey = (id: string): string => `archive-verified/${id}`;
-
-/** The state key for the time at which damage was found. A successful verification or import deletes it. */
-export const damagedKey = (id: string): string => `archive-damaged/${id}`;
-
-export function markVerified(store: Store, id: string, atMs: number): void {
-  store.putValue(verifiedKey(id), atMs);
-  store.deleteValue(damagedKey(id));
+export function markVerified(state: State, id: string, atMs: number): void {
+  state.archive.verifiedAtMs.put(id, atMs);
+  state.archive.damagedAtMs.delete(id);
 }
 
-function markDamaged(store: Store, id: string, atMs: number): void {
-  store.putValue(damagedKey(id), atMs);
-  clearVerification(store, id);
+function markDamaged(state: State, id: string, atMs: number): void {
+  state.archive.damagedAtMs.put(id, atMs);
+  clearVerification(state, id);
 }
 
 /**
@@ -28,14 +20,14 @@ function markDamaged(store: Store, id: string, atMs: number): void {
  * cannot be read, because that archive may be affected too.
  */
 export async function markAffectedArchives(
-  store: Store,
+  state: State,
   primary: Pick<ArchiveStore, 'list' | 'manifest'>,
   id: string,
   damagedBlobs: ArchiveIntegrity['wrong'],
   atMs: number,
 ): Promise<void> {
   // Mark this archive first, because listing the others may fail.
-  markDamaged(store, id, atMs);
+  markDamaged(state, id, atMs);
   const entries = await primary.list();
   // Damage in an archive that only a replica has does not affect the primary store.
   if (!entries.some((entry) => entry.id === id)) return;
@@ -52,21 +44,10 @@ export async function markAffectedArchives(
     if (stored !== null && listManifestBlobs(readManifest(stored.bytes)).some((blob) => digests.has(blob.digest)))
       affected.push(entry.id);
   }
-  for (const affectedId of affected) markDamaged(store, affectedId, atMs);
+  for (const affectedId of affected) markDamaged(state, affectedId, atMs);
 }
 
-export function clearVerification(store: Store, id: string): void {
-  for (const key of [verifiedKey(id), drilledKey(id)]) store.deleteValue(key);
+export function clearVerification(state: State, id: string): void {
+  state.archive.verifiedAtMs.delete(id);
+  state.archive.drilledAtMs.delete(id);
 }
-
-/** Returns when the archive last passed `backups verify`, or null if it never has. */
-export const getLastVerifyTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
-  (store.value(verifiedKey(id)) as number | undefined) ?? null;
-
-/** Returns when the archive was found damaged, or null. A successful verification or import clears the mark. */
-export const getDamagedTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
-  (store.value(damagedKey(id)) as number | undefined) ?? null;
-
-/** Returns when the archive last passed a drill. Only a drill proves that it can be restored. */
-export const getLastDrillTime = ({ store }: Pick<Dependencies, 'store'>, id: string): number | null =>
-  getDrilledTime(store, id);

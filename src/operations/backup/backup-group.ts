@@ -10,11 +10,7 @@ export interface GroupBackupResult {
   readonly members: readonly (BackupResult & { readonly stack: string })[];
 }
 
-/**
- * Each running group backup stores its finished members under this prefix. The record of a crashed run expires in a
- * day.
- */
-export const GROUP_BACKUP_PREFIX = 'grouping/';
+/** The progress record of a crashed group backup expires after this time. */
 export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;
 
 /**
@@ -27,7 +23,7 @@ export async function backupGroup(
   note: (line: string) => void,
 ): Promise<GroupBackupResult> {
   const { deps } = ctx;
-  const { archives, source, clock, store, settings } = deps;
+  const { archives, source, clock, store, state, settings } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const snapshot = await ctx.reader.read(await source.fetch(signal));
   const stacks = snapshot.fleet.layers.flat().filter((name) => snapshot.fleet.stacks.get(name)?.group === group);
@@ -36,16 +32,16 @@ export async function backupGroup(
   if (missing !== undefined) throw new Fault('NOT_FOUND', `stack ${missing} of group ${group} is not deployed`);
   const members: (BackupResult & { stack: string })[] = [];
   const sinceMs = clock.nowMs();
-  for (const [otherKey, other] of store.values(GROUP_BACKUP_PREFIX) as Iterable<[string, GroupBackupProgress]>)
-    if (sinceMs - other.sinceMs >= GROUP_BACKUP_EXPIRY_MS) store.deleteValue(otherKey);
-  // Use one key per run, so that a concurrent backup of the same group cannot delete this run's record.
-  const key = `${GROUP_BACKUP_PREFIX}${clock.id()}`;
+  for (const [otherId, other] of state.archive.groupBackups.entries())
+    if (sinceMs - other.sinceMs >= GROUP_BACKUP_EXPIRY_MS) state.archive.groupBackups.delete(otherId);
+  // Use one record per run, so that a concurrent backup of the same group cannot delete this run's record.
+  const runId = clock.id();
   try {
     for (const stack of stacks) {
       members.push({ stack, ...(await backup(ctx, stack, { signal, note: (line) => note(`${stack}: ${line}`) })) });
       // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
-      store.putValue(key, progress);
+      state.archive.groupBackups.put(runId, progress);
     }
     const { bytes } = encodeGroup({
       format: 'windlass-group',
@@ -64,6 +60,6 @@ export async function backupGroup(
     });
     return { archive: await archives.store.putManifest(bytes, archives.sign(bytes)), members };
   } finally {
-    store.deleteValue(key);
+    state.archive.groupBackups.delete(runId);
   }
 }

@@ -2,12 +2,9 @@
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
-import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
-import { getLastDrillTime, getLastVerifyTime } from '../archive/verification-records.ts';
+import type { FailingBackup, LastBackup } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
-import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { lastBackupKey } from './backup-record.ts';
 import { getBackupSettings } from './backup-settings.ts';
 
 export interface BackupStatus {
@@ -17,16 +14,6 @@ export interface BackupStatus {
   readonly last: (LastBackup & { readonly readAtMs: number | null; readonly verifiedAtMs: number | null }) | null;
   readonly failing: FailingBackup | null;
 }
-
-const failingKey = (stack: string): string => `backup-failing/${stack}`;
-const scheduleKey = (stack: string): string => `backup-schedule/${stack}`;
-
-const getLastBackup = ({ store }: Dependencies, stack: string): LastBackup | null =>
-  (store.value(lastBackupKey(stack)) as LastBackup | undefined) ?? null;
-const getStoredSchedule = ({ store }: Dependencies, stack: string): StoredBackupSchedule | null =>
-  (store.value(scheduleKey(stack)) as StoredBackupSchedule | undefined) ?? null;
-const getFailures = ({ store }: Dependencies, stack: string): FailingBackup | null =>
-  (store.value(failingKey(stack)) as FailingBackup | undefined) ?? null;
 
 /** Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule. */
 async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<string | null> {
@@ -46,26 +33,26 @@ async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, n
 /** A stack's first backup is due at the first scheduled time after the controller recorded its schedule. */
 export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<boolean> {
   const { deps } = ctx;
-  const { store, clock } = deps;
+  const { state, clock } = deps;
   const schedule = await resolveSchedule(ctx, snapshot, name);
-  let stored = getStoredSchedule(deps, name);
+  let stored = deps.state.stack.backupSchedules.get(name);
   if (schedule === null) {
-    if (stored) store.deleteValue(scheduleKey(name));
+    if (stored) state.stack.backupSchedules.delete(name);
     return false;
   }
   const nowMs = clock.nowMs();
   if (stored?.schedule !== schedule) {
     stored = { schedule, sinceMs: stored?.sinceMs ?? nowMs };
-    store.putValue(scheduleKey(name), stored);
+    state.stack.backupSchedules.put(name, stored);
   }
-  const sinceMs = getLastBackup(deps, name)?.atMs ?? stored.sinceMs;
-  return isDue(schedule, sinceMs, nowMs) && (getFailures(deps, name)?.nextMs ?? 0) <= nowMs;
+  const sinceMs = deps.state.stack.lastBackups.get(name)?.atMs ?? stored.sinceMs;
+  return isDue(schedule, sinceMs, nowMs) && (deps.state.stack.backupFailures.get(name)?.nextMs ?? 0) <= nowMs;
 }
 
 /** Returns true if the failure should be reported: it is the first one, or its error code has changed. */
 export function recordBackupFailure({ deps }: OperationContext, name: string, fault: Fault): boolean {
-  const { clock, store, redact } = deps;
-  const previous = getFailures(deps, name);
+  const { clock, state, redact } = deps;
+  const previous = deps.state.stack.backupFailures.get(name);
   const failures = (previous?.failures ?? 0) + 1;
   const nowMs = clock.nowMs();
   const failing: FailingBackup = {
@@ -75,26 +62,26 @@ export function recordBackupFailure({ deps }: OperationContext, name: string, fa
     code: fault.code,
     message: redact(fault.message),
   };
-  store.putValue(failingKey(name), failing);
+  state.stack.backupFailures.put(name, failing);
   return previous?.code !== fault.code;
 }
 
-export const clearBackupFailures = ({ deps: { store } }: OperationContext, name: string): void =>
-  store.deleteValue(failingKey(name));
+export const clearBackupFailures = ({ deps: { state } }: OperationContext, name: string): void =>
+  state.stack.backupFailures.delete(name);
 
 /** Reads only the stored state. It contacts neither git nor the archive store. */
 export function getBackupStatus({ deps }: OperationContext, name: string): BackupStatus | null {
-  const last = getLastBackup(deps, name);
-  const failing = getFailures(deps, name);
-  const schedule = getStoredSchedule(deps, name)?.schedule ?? null;
+  const last = deps.state.stack.lastBackups.get(name);
+  const failing = deps.state.stack.backupFailures.get(name);
+  const schedule = deps.state.stack.backupSchedules.get(name)?.schedule ?? null;
   if (last === null && failing === null && schedule === null) return null;
   return {
     schedule,
     nextMs: schedule === null ? null : nextRunMs(schedule, deps.clock.nowMs()),
     last: last && {
       ...last,
-      readAtMs: getLastVerifyTime(deps, last.archive),
-      verifiedAtMs: getLastDrillTime(deps, last.archive),
+      readAtMs: deps.state.archive.verifiedAtMs.get(last.archive),
+      verifiedAtMs: deps.state.archive.drilledAtMs.get(last.archive),
     },
     failing,
   };

@@ -10,6 +10,9 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
+import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { findSealedIn, sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
@@ -19,14 +22,11 @@ import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
-import { backupDurationKey, formatBackupRunMessage, lastBackupKey } from './backup-record.ts';
+import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';
 import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
-import { assertLeasesHeld } from '../../state/lease-scope.ts';
-import { withLeases } from '../with-leases.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -70,7 +70,7 @@ export async function backup(ctx: OperationContext, stack: string, options: Back
 
 async function runBackup(ctx: OperationContext, applied: Applied, options: BackupOptions): Promise<BackupResult> {
   const { deps } = ctx;
-  const { store, clock } = deps;
+  const { store, state, clock } = deps;
   const { signal, purpose = 'backup' } = options;
   const { stack } = applied;
   const hooks: HookRecord[] = [];
@@ -114,9 +114,9 @@ async function runBackup(ctx: OperationContext, applied: Applied, options: Backu
     // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
     if (purpose === 'backup') {
       const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - run.startedAtMs };
-      store.putValue(lastBackupKey(stack), last);
+      state.stack.lastBackups.put(stack, last);
     }
-    store.putValue(backupDurationKey(result.archive), clock.nowMs() - run.startedAtMs);
+    state.archive.backupDurationMs.put(result.archive, clock.nowMs() - run.startedAtMs);
     finishRun('succeeded', formatBackupRunMessage(result.archive));
     return result;
   } catch (error) {

@@ -11,7 +11,6 @@ import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
 import { chooseBootMode } from '../../core/spec/restore-boot.ts';
 import { resolveVarValue } from '../../core/spec/validate/app-vars.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
-import { getSyntheticCommit } from '../../state/synthetic-commits.ts';
 import { pinLayout } from '../archive/pinned-layout.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
@@ -77,7 +76,7 @@ export async function buildManifest(
     });
   }
   const minted = findMintExpressions(deps, snapshot, stack);
-  const requested = getSyntheticCommit(deps.store, snapshot.revision.commit)?.ports;
+  const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
@@ -158,12 +157,12 @@ async function readStackDocument(
  * each such variable, so that a clone can generate new values.
  */
 function findMintExpressions(
-  { store }: Dependencies,
+  { state }: Dependencies,
   snapshot: FleetSnapshot,
   stack: LoadedStack,
 ): ReadonlyMap<string, string> {
   const expressions = new Map<string, string>();
-  const synthetic = getSyntheticCommit(store, snapshot.revision.commit);
+  const synthetic = state.archive.syntheticCommits.get(snapshot.revision.commit);
   if (synthetic === null) return expressions;
   const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<App>).vars ?? {}) : {};
   for (const [name, value] of Object.entries(stack.vars)) {

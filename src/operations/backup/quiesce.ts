@@ -5,20 +5,14 @@ import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 
-const quiescedKey = (stack: string): string => `quiesced/${stack}`;
-
-const movingKey = (stack: string): string => `moving/${stack}`;
-
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
-export const listQuiescedStacks = ({ deps: { store } }: OperationContext): readonly string[] =>
-  [...store.values('quiesced/').keys()]
-    .map((key) => key.slice('quiesced/'.length))
-    .filter((stack) => store.value(movingKey(stack)) === undefined);
+export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
+  [...state.stack.quiesced.entries().keys()].filter((stack) => state.stack.moveMarkers.get(stack) === null);
 
 /** Also reads the older format, which stored only the move's ID. */
-function getMoveMarker({ deps: { store } }: OperationContext, stack: string): MoveMarker | null {
-  const stored = store.value(movingKey(stack)) as MoveMarker | string | undefined;
-  return typeof stored === 'string' ? { move: stored, starts: {} } : (stored ?? null);
+function getMoveMarker({ deps: { state } }: OperationContext, stack: string): MoveMarker | null {
+  const stored = state.stack.moveMarkers.get(stack);
+  return typeof stored === 'string' ? { move: stored, starts: {} } : stored;
 }
 
 /** Returns the ID of the move that stopped the stack, or null. */
@@ -46,8 +40,8 @@ export async function hasRestartedSinceMove(
 }
 
 /** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */
-export const abandonMove = ({ deps: { store } }: OperationContext, stack: string): void =>
-  store.deleteValue(movingKey(stack));
+export const abandonMove = ({ deps: { state } }: OperationContext, stack: string): void =>
+  state.stack.moveMarkers.delete(stack);
 
 /** `modes` lists the services in start order. With `move`, the containers stay quiesced until that move ends. */
 export async function quiesceStack(
@@ -58,7 +52,7 @@ export async function quiesceStack(
   signal: AbortSignal,
   move?: string,
 ): Promise<void> {
-  const { store, engine: runtime } = ctx.deps;
+  const { state, engine: runtime } = ctx.deps;
   const containers = listProjectContainers(
     await ctx.observer.observe(move === undefined ? 'known' : [project]),
     project,
@@ -76,10 +70,10 @@ export async function quiesceStack(
     move === undefined
       ? []
       : listQuiescedContainers(ctx, stack).filter((container) => !quiesced.some(({ id }) => id === container.id));
-  if (quiesced.length > 0) store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
+  if (quiesced.length > 0) state.stack.quiesced.put(stack, [...previous, ...quiesced]);
   if (move !== undefined) {
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
-    store.putValue(movingKey(stack), { move, starts } satisfies MoveMarker);
+    state.stack.moveMarkers.put(stack, { move, starts });
   }
   for (const container of quiesced.toReversed()) {
     signal.throwIfAborted();
@@ -87,8 +81,8 @@ export async function quiesceStack(
   }
 }
 
-const listQuiescedContainers = ({ deps: { store } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
-  (store.value(quiescedKey(stack)) as readonly QuiescedContainer[] | undefined) ?? [];
+const listQuiescedContainers = ({ deps: { state } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
+  state.stack.quiesced.get(stack) ?? [];
 
 /** Returns the operation that quiesced the stack, for use in messages. */
 export const getQuiesceCause = (ctx: OperationContext, stack: string): 'backup' | 'restart' =>
@@ -101,13 +95,13 @@ export async function withQuiesceRecord(
   ids: readonly string[],
   restart: () => Promise<void>,
 ): Promise<void> {
-  const { store } = ctx.deps;
+  const { state } = ctx.deps;
   const previous = listQuiescedContainers(ctx, stack);
   const quiesced = ids.map((id): QuiescedContainer => ({ id, how: 'stop', by: 'restart' }));
-  store.putValue(quiescedKey(stack), [...previous, ...quiesced]);
+  state.stack.quiesced.put(stack, [...previous, ...quiesced]);
   await restart();
-  if (previous.length > 0) store.putValue(quiescedKey(stack), previous);
-  else store.deleteValue(quiescedKey(stack));
+  if (previous.length > 0) state.stack.quiesced.put(stack, previous);
+  else state.stack.quiesced.delete(stack);
 }
 
 /**
@@ -120,12 +114,12 @@ export async function unquiesceStack(
   signal: AbortSignal,
   move?: string,
 ): Promise<void> {
-  const { store, engine: runtime } = ctx.deps;
+  const { state, engine: runtime } = ctx.deps;
   const moving = getActiveMove(ctx, stack);
   if (moving !== null && moving !== move) return;
   const quiesced = listQuiescedContainers(ctx, stack);
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
-  if (moving !== null) store.deleteValue(movingKey(stack));
+  if (moving !== null) state.stack.moveMarkers.delete(stack);
   if (quiesced.length === 0) return;
   const { containers } = (await ctx.observer.observe('known')).observed;
   for (const { id } of quiesced) {
@@ -133,11 +127,11 @@ export async function unquiesceStack(
     if (observed?.state === 'paused') await runtime.unpause(id, signal);
     else if (observed && observed.state !== 'running') await runtime.start(id, signal);
   }
-  store.deleteValue(quiescedKey(stack));
+  state.stack.quiesced.delete(stack);
 }
 
 /** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
-export function deleteQuiesceRecords({ deps: { store } }: OperationContext, stack: string): void {
-  store.deleteValue(quiescedKey(stack));
-  store.deleteValue(movingKey(stack));
+export function deleteQuiesceRecords({ deps: { state } }: OperationContext, stack: string): void {
+  state.stack.quiesced.delete(stack);
+  state.stack.moveMarkers.delete(stack);
 }

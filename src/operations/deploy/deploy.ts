@@ -16,7 +16,6 @@ import { isInInventory, markInstalling } from '../lifecycle/inventory.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { findHandovers } from '../reconcile/handover.ts';
-import { saveRunResult } from '../unsaved-run-results.ts';
 import { withLeases } from '../with-leases.ts';
 import { planDeploy } from './deploy-plan.ts';
 import { createSupersededFault, type DeployRun } from './deploy-run.ts';
@@ -73,7 +72,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
 async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { ctx, stacks } = options;
   const { deps } = ctx;
-  const { store, clock } = deps;
+  const { store, state, clock } = deps;
   const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();
@@ -94,7 +93,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         options.outgoing ?? [],
       )) {
         let removal = removing.get(predecessor.stack);
-        if (!removal && isInInventory(store, predecessor.stack)) {
+        if (!removal && isInInventory(deps, predecessor.stack)) {
           step.note(`uninstall ${predecessor.stack}: it was removed from git and still uses ${what}`);
           removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
             (record) => void removed.push(record),
@@ -120,7 +119,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     const digest = run.stacks.get(stack)?.resolved.desired.digest ?? before.digest;
     const after = { ...before, digest, endedAtMs: clock.nowMs(), outcome, message };
     runs.set(stack, after);
-    saveRunResult(store, after);
+    state.runResults.save(after);
   };
   const ended = new Set<string>();
   let wasCancelled = false;
@@ -248,12 +247,12 @@ function recordStart(
   evaluated: EvaluatedStack,
   options: Pick<DeployOptions, 'trigger' | 'operation'>,
 ): RunRecord {
-  const { store, clock } = run.deps;
+  const { store, state, clock } = run.deps;
   const digest = evaluated.resolved.desired.digest;
   const before = store.attempt(evaluated.name);
   const isRetry = before?.digest === digest;
   const operation = determineDeployOperation(evaluated, before);
-  if (evaluated.applied === null) markInstalling(store, buildAppliedRecord(run, evaluated, {}));
+  if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
   store.putAttempt({
     stack: evaluated.name,
     digest,

@@ -29,7 +29,7 @@ export async function previewRollback(
   const { store, source } = ctx.deps;
   const from = await ctx.reader.read(await source.fetch());
   const target = to ?? (await findRollbackTarget(ctx, stack, from));
-  if (target === undefined && !isInInventory(store, stack)) throw stackNotDeployedFault(stack);
+  if (target === undefined && !isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const { at: snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);

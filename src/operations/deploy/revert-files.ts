@@ -38,7 +38,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
   try {
     const snapshot = await ctx.reader.read(applied.revision);
     const stack = snapshot.fleet.stacks.get(name);
-    if (stack && areFilesWritten(store, stack)) return;
+    if (stack && areFilesWritten(deps, stack)) return;
     const before = await ctx.evaluator.evaluateStack(name, snapshot, evaluated.index);
     if (before.kind !== 'judged')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');

@@ -4,10 +4,8 @@ import { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
-import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { OperationContext } from '../context.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
-import { rollbackKey } from '../reconcile/effective-revision.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -18,18 +16,18 @@ export async function recordAutomaticRollback(
   evaluated: EvaluatedStack,
   fault: Fault,
 ): Promise<boolean> {
-  const { store, redact } = ctx.deps;
+  const { state, redact } = ctx.deps;
   const { applied } = evaluated;
   if (isOutageCode(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest)
     return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
-  store.putValue(rollbackKey(evaluated.name), {
+  state.stack.rollbacks.put(evaluated.name, {
     digest: evaluated.resolved.desired.digest,
     revision: evaluated.snapshot.revision.commit,
     instead: applied.revision,
     reason: redact(fault.message),
-  } satisfies RollbackRecord);
+  });
   publishEvent(ctx.deps, {
     stack: evaluated.name,
     level: 'warning',
@@ -49,10 +47,10 @@ export async function findRollbackTarget(
   stack: string,
   snapshot: FleetSnapshot,
 ): Promise<string | undefined> {
-  const { store } = ctx.deps;
+  const { store, state } = ctx.deps;
   const applied = store.applied(stack);
   if (applied && (await hasUndeployedChange(ctx, stack, snapshot, applied))) return applied.revision;
-  return (store.value(`previous/${stack}`) as { readonly revision: string } | undefined)?.revision;
+  return state.stack.previous.get(stack)?.revision;
 }
 
 async function hasUndeployedChange(
@@ -91,7 +89,7 @@ export async function recordManualRollback(
   snapshot: FleetSnapshot,
   to: string | undefined,
 ): Promise<{ readonly from: string; readonly to: string }> {
-  const { store, source } = ctx.deps;
+  const { state, source } = ctx.deps;
   const spec = snapshot.fleet.stacks.get(stack);
   if (!spec) throw new Fault('NOT_FOUND', `cannot roll back stack ${stack}: it is invalid or not declared`);
   const target = to ?? (await findRollbackTarget(ctx, stack, snapshot));
@@ -105,12 +103,12 @@ export async function recordManualRollback(
   await loadStackAtRevision(ctx, commit, stack);
   const { desired } = await ctx.resolver.resolve(spec, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
-  store.putValue(rollbackKey(stack), {
+  state.stack.rollbacks.put(stack, {
     digest: desired.digest,
     revision: snapshot.revision.commit,
     instead: commit,
     reason: 'manual rollback',
-  } satisfies RollbackRecord);
+  });
   publishEvent(ctx.deps, {
     stack,
     level: 'warning',

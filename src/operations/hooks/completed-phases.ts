@@ -1,6 +1,6 @@
 // Tracks which hook phases an operation has completed, so that a retry skips them.
 import type { Attempt } from '../../core/state/applied.ts';
-import type { Store } from '../../ports/store.ts';
+import type { State } from '../../state/state.ts';
 
 /** The phases that an earlier attempt at the same operation completed. */
 export interface CompletedPhases {
@@ -11,12 +11,12 @@ export interface CompletedPhases {
 export const getAttemptOperation = (attempt: Attempt): string => attempt.operation ?? 'deploy';
 
 /** Tracks the completed phases of an uninstall, so that a retry after a crash does not repeat them. */
-export function trackUninstallPhases(store: Store, stack: string): CompletedPhases & { clear(): void } {
-  const key = `uninstalling/${stack}`;
-  const readCompleted = () => (store.value(key) ?? []) as readonly string[];
+export function trackUninstallPhases(state: State, stack: string): CompletedPhases & { clear(): void } {
+  const { uninstallPhases } = state.stack;
+  const readCompleted = () => uninstallPhases.get(stack) ?? [];
   return {
     has: (phase) => readCompleted().includes(phase),
-    add: (phase) => store.putValue(key, [...new Set([...readCompleted(), phase])]),
-    clear: () => store.deleteValue(key),
+    add: (phase) => uninstallPhases.put(stack, [...new Set([...readCompleted(), phase])]),
+    clear: () => uninstallPhases.delete(stack),
   };
 }

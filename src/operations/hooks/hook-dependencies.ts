@@ -12,7 +12,6 @@ import { resolveHookRef } from '../../refs/hook.ts';
 import { createNodeResolver } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
 import { createStackResolver as stackRefs } from '../../refs/stack.ts';
-import { createHookJournal } from '../../state/hook-journal.ts';
 import type { OperationContext } from '../context.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
@@ -30,8 +29,8 @@ export function createRestoreOnlyDeps(
   { run, captured }: HookState,
   note: HookDeps['note'],
 ): HookDeps {
-  const { clock, store, engine: runtime, jobs: oneShots, redact } = ctx.deps;
-  const deployed = listInventory(store).find((applied) => applied.stack === run.stack);
+  const { clock, state, engine: runtime, jobs: oneShots, redact } = ctx.deps;
+  const deployed = listInventory(ctx.deps).find((applied) => applied.stack === run.stack);
   const desired = deployed?.desired ?? {
     stack: run.stack,
     project: run.project,
@@ -58,7 +57,7 @@ export function createRestoreOnlyDeps(
   return {
     clock,
     redact,
-    journal: createHookJournal(store),
+    journal: state.hookJournal,
     ports: createHookPorts(
       {
         engine: runtime,
@@ -86,7 +85,7 @@ export function createHookDeps(
   note: ((line: string) => void) | undefined,
 ): HookDeps {
   const { deps, observer } = ctx;
-  const { clock, store, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
+  const { clock, store, state, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
   const { stack, snapshot, resolved } = subject;
   const applied = store.applied(stack.name);
   // The deployed revision is resolved again only if one of its containers must be created.
@@ -97,7 +96,7 @@ export function createHookDeps(
   return {
     clock,
     redact,
-    journal: createHookJournal(store),
+    journal: state.hookJournal,
     ports: createHookPorts(
       { engine: runtime, jobs: oneShots, http: (call, signal) => net.http(call, signal) },
       {

@@ -6,10 +6,9 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { resumeHooks, type StopDecision } from '../../hooks/run.ts';
-import { createHookJournal } from '../../state/hook-journal.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { acceptedKey } from '../source/accept-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
@@ -18,7 +17,6 @@ import { loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
 import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 /** The result of a hook run that was resumed after a crash. */
 export interface ResumedHookRun extends HookResult {
@@ -50,7 +48,7 @@ export async function resumeInterruptedHooks(
   },
 ): Promise<readonly ResumedHookRun[]> {
   const { deps } = ctx;
-  const journal = createHookJournal(deps.store);
+  const journal = deps.state.hookJournal;
   const unfinished = journal.all().filter((state) => stacks === null || stacks.includes(state.run.stack));
   if (unfinished.length === 0) return [];
   /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
@@ -108,8 +106,8 @@ export async function resumeInterruptedHooks(
 
 /** Returns null if no commit has been accepted or the commit cannot be read. */
 async function readAcceptedFleet({ deps, reader }: OperationContext): Promise<FleetSnapshot | null> {
-  const commit = deps.store.value(acceptedKey(deps.source.spec.name));
-  return typeof commit === 'string' ? reader.read(commit).catch(() => null) : null;
+  const commit = deps.state.source.acceptedCommits.get(deps.source.spec.name);
+  return commit === null ? null : reader.read(commit).catch(() => null);
 }
 
 /**
@@ -128,10 +126,10 @@ const isTransient = (error: unknown): boolean =>
 
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
 function recordResumedRun(ctx: OperationContext, result: HookResult): void {
-  const { store } = ctx.deps;
+  const { store, state } = ctx.deps;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
-  if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(store, run.stack).add(run.phase);
+  if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(state, run.stack).add(run.phase);
   if (attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation)
     store.putAttempt(
       result.fault

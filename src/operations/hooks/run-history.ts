@@ -5,9 +5,8 @@ import { describeChangedCount, type HookState, runKey } from '../../core/hook/ru
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
-import { createHookJournal } from '../../state/hook-journal.ts';
-import type { OperationContext } from '../context.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
 
 /** Summarizes a run, listing only the actions that started. */
 export function summarizeRun({ run, ended, records, actions }: HookState): string {
@@ -23,7 +22,7 @@ export function summarizeRun({ run, ended, records, actions }: HookState): strin
 
 /** Deletes a run from the journal, unless its restore failed: the next restore needs the stored replica counts. */
 export function clearHookRun(ctx: OperationContext, { outcome, state }: HookResult): void {
-  if (outcome !== 'restoreFailed') createHookJournal(ctx.deps.store).clear(runKey(state.run));
+  if (outcome !== 'restoreFailed') ctx.deps.state.hookJournal.clear(runKey(state.run));
 }
 
 /** Detects a crash that happened after the result was added to the history but before the journal was cleared. */
@@ -75,4 +74,4 @@ export function toHookRecord(state: HookState): HookRecord {
 }
 
 export const readHookLogs = ({ deps }: OperationContext, stack: string, phase: HookPhase): readonly StoredActionLog[] =>
-  createHookJournal(deps.store).logs(stack, phase);
+  deps.state.hookJournal.logs(stack, phase);

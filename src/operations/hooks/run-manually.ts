@@ -36,7 +36,7 @@ export async function runHookManually(
     const broken = snapshot.fleet.broken.get(name);
     throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
-  if (!isInInventory(store, name)) throw stackNotDeployedFault(name);
+  if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
   if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
   return withLeases(deps, [name], { signal: options.signal }, async (signal) => {

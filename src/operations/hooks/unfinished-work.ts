@@ -1,16 +1,13 @@
 // Finds the stacks that an interrupted hook, backup or restart left unfinished or scaled down.
 import { Fault } from '../../core/fault.ts';
 import { toHookResult } from '../../hooks/result.ts';
-import { createHookJournal } from '../../state/hook-journal.ts';
+import { isLocked } from '../../state/leases.ts';
 import { getQuiesceCause, listQuiescedStacks } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { isLocked } from '../../state/leases.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {
-  const unfinished = createHookJournal(ctx.deps.store)
-    .all()
-    .filter(({ run }) => run.stack === stack);
+  const unfinished = ctx.deps.state.hookJournal.all().filter(({ run }) => run.stack === stack);
   return [
     ...unfinished.map(({ run, ended }) =>
       ended?.outcome === 'restoreFailed'
@@ -37,7 +34,7 @@ export function findUnrestoredReplicas(
       atMs: run?.startedAtMs ?? deps.clock.nowMs(),
     });
   }
-  for (const state of createHookJournal(deps.store).all()) {
+  for (const state of deps.state.hookJournal.all()) {
     if (state.ended?.outcome !== 'restoreFailed') continue;
     const { fault } = toHookResult(state);
     if (fault) unrestored.set(state.run.stack, { fault, atMs: state.ended.atMs });
@@ -47,9 +44,5 @@ export function findUnrestoredReplicas(
 
 /** Lists the stacks that have an unfinished hook run or unrestored replica counts. */
 export const listStacksWithUnfinishedHooks = ({ deps }: OperationContext): readonly string[] => [
-  ...new Set(
-    createHookJournal(deps.store)
-      .all()
-      .map((state) => state.run.stack),
-  ),
+  ...new Set(deps.state.hookJournal.all().map((state) => state.run.stack)),
 ];

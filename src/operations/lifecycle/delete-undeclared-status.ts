@@ -17,9 +17,9 @@ export function deleteUndeclaredStatus(
   fleet: LoadedFleet,
   isQueued: (stack: string) => boolean = () => false,
 ): void {
-  const { store } = deps;
+  const { store, state } = deps;
   if (fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return;
-  const deployed = new Set(listInventory(store).map((applied) => applied.stack));
+  const deployed = new Set(listInventory(deps).map((applied) => applied.stack));
   for (const stack of new Set([...store.allConditions().keys(), ...store.allHolds().keys()])) {
     const isDeclared = fleet.stacks.has(stack) || fleet.broken.has(stack);
     // Pseudo stacks such as `@fleet` start with a character that no stack name can start with.
@@ -27,7 +27,7 @@ export function deleteUndeclaredStatus(
     if (!store.holds(stack).every(isRequestHold) || isQueued(stack) || isLocked(deps, stack)) continue;
     // The target of a restore may not be declared yet.
     if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === stack)) continue;
-    if (!store.holds(stack).some(isUnrestoredHold)) store.deleteStack(stack);
+    if (!store.holds(stack).some(isUnrestoredHold)) state.clearStack(stack, 'reset');
     else if (store.conditions(stack).length > 0) store.putConditions(stack, []);
   }
 }

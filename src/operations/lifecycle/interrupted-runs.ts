@@ -1,7 +1,9 @@
 // Closes the history records that a crashed process left as `running`.
+
+import { parseRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findUnsavedRunResult, saveRunResult } from '../unsaved-run-results.ts';
 
 /** The operations that hold the stack's lease for as long as their record is `running`. */
 const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
@@ -16,16 +18,16 @@ const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
 ]);
 // A request's run is recorded before it takes the lease.
 const isUnderLease = ({ operation, trigger }: RunRecord): boolean =>
-  LEASED_OPERATIONS.has(operation) && !trigger.startsWith('request ');
+  LEASED_OPERATIONS.has(operation) && parseRequestTrigger(trigger) === null;
 
 /** Call this right after acquiring the stack's lease, when no earlier run under that lease can still be active. */
-export function closeRunsUnderLease(deps: Pick<Dependencies, 'store' | 'clock'>, stack: string): void {
+export function closeRunsUnderLease(deps: Pick<Dependencies, 'store' | 'state' | 'clock'>, stack: string): void {
   for (const run of deps.store.runs({ stack, outcome: 'running' })) if (isUnderLease(run)) closeRun(deps, run);
 }
 
 /** At controller startup, closes all open runs except those whose lease another process still holds. */
 export function closeRunsAtStartup(
-  deps: Pick<Dependencies, 'store' | 'clock'>,
+  deps: Pick<Dependencies, 'store' | 'state' | 'clock'>,
   isLocked: (stack: string) => boolean,
 ): void {
   for (const run of deps.store.runs({ outcome: 'running' }))
@@ -37,7 +39,7 @@ export function closeRunsAtStartup(
  * the lease check, because it may have just finished normally.
  */
 export function closeAbandonedRuns(
-  deps: Pick<Dependencies, 'store' | 'clock'>,
+  deps: Pick<Dependencies, 'store' | 'state' | 'clock'>,
   isLocked: (stack: string) => boolean,
 ): void {
   for (const { id, stack } of deps.store.runs({ outcome: 'running' }).filter(isUnderLease)) {
@@ -47,10 +49,10 @@ export function closeAbandonedRuns(
   }
 }
 
-function closeRun({ store, clock }: Pick<Dependencies, 'store' | 'clock'>, run: RunRecord): void {
-  const unsaved = findUnsavedRunResult(store, run.id);
+function closeRun({ store, state, clock }: Pick<Dependencies, 'store' | 'state' | 'clock'>, run: RunRecord): void {
+  const unsaved = state.runResults.findUnsaved(run.id);
   if (unsaved) {
-    saveRunResult(store, unsaved);
+    state.runResults.save(unsaved);
     return;
   }
   const message = 'the process exited during the run, or could not record its result';

@@ -1,26 +1,23 @@
 // The inventory of stacks that may have resources on the engine.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { Store } from '../../ports/store.ts';
-
-const installingKey = (stack: string): string => `installing/${stack}`;
+import type { State } from '../../state/state.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 /** Records the start of a first deploy, so that the stack can be pruned even if that deploy never succeeds. */
-export const markInstalling = (store: Store, applied: Applied): void =>
-  store.putValue(installingKey(applied.stack), { ...applied, hooks: '' });
-
-export const clearInstalling = (store: Store, stack: string): void => store.deleteValue(installingKey(stack));
+export const markInstalling = (state: State, applied: Applied): void =>
+  state.stack.installing.put(applied.stack, { ...applied, hooks: '' });
 
 /** Lists the deployed stacks, and those whose first deploy started but has not succeeded. */
-export function listInventory(store: Store): readonly Applied[] {
+export function listInventory({ store, state }: Pick<Dependencies, 'store' | 'state'>): readonly Applied[] {
   const applied = store.allApplied();
-  const installing = [...store.values('installing/').values()] as readonly Applied[];
+  const installing = state.stack.installing.list();
   return [...applied, ...installing.filter((record) => !applied.some((other) => other.stack === record.stack))];
 }
 
 /** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
-export const isInInventory = (store: Store, stack: string): boolean =>
-  listInventory(store).some((record) => record.stack === stack);
+export const isInInventory = (deps: Pick<Dependencies, 'store' | 'state'>, stack: string): boolean =>
+  listInventory(deps).some((record) => record.stack === stack);
 
 /**
  * Lists the stacks that are no longer declared. A stack with an unreadable file is in `fleet.broken` and still counts

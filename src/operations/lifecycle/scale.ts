@@ -36,7 +36,7 @@ export async function scaleStack(
   const { deps } = ctx;
   const { desired } = evaluated.resolved;
   // A Compose project of this name may exist without being managed by Windlass.
-  if (!isInInventory(deps.store, evaluated.name)) throw stackNotDeployedFault(evaluated.name);
+  if (!isInInventory(deps, evaluated.name)) throw stackNotDeployedFault(evaluated.name);
   for (const service of replicas.keys()) requireService(desired, evaluated.name, service);
   const hold = selectActiveHold(evaluated.stack, deps.store.holds(evaluated.name), deps.clock.nowMs());
   if (hold?.kind !== 'suspended')

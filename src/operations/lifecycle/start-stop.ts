@@ -40,7 +40,7 @@ export async function runLifecycleAction(
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack);
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
   // A Compose project of this name may exist without being managed by Windlass.
-  if (!isInInventory(deps.store, stack)) throw stackNotDeployedFault(stack);
+  if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
   return withLeases(deps, [stack], { signal, outermost: true }, async (signal) => {
     await resumeInterruptedHooks(ctx, [stack], { signal });
     await unquiesceStack(ctx, stack, signal);

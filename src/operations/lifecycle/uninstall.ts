@@ -5,8 +5,9 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { HookRecord, RunRecord, EventReason } from '../../core/status/event.ts';
+import type { EventReason, HookRecord, RunRecord } from '../../core/status/event.ts';
 import type { Written } from '../../ports/files.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -17,8 +18,6 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { withLeases } from '../with-leases.ts';
-import { clearInstalling } from './inventory.ts';
-import { publishEvent } from '../../state/event-bus.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
@@ -39,7 +38,7 @@ async function runUninstall(
   signal: AbortSignal,
 ): Promise<RunRecord> {
   const { deps, observer } = ctx;
-  const { engine, store, clock } = deps;
+  const { engine, store, state, clock } = deps;
   const index = await observer.observe('known');
   let serviceFiles: Written = {};
   const hooks: HookRecord[] = [];
@@ -65,7 +64,7 @@ async function runUninstall(
       .map((phase) => getUnreportedFault(phase, applied.desired.digest, 'uninstall'))
       .find(Boolean);
     if (interrupted) throw interrupted;
-    const completed = trackUninstallPhases(store, applied.stack);
+    const completed = trackUninstallPhases(state, applied.stack);
     const subject = applied.hooks ? await tryLoadDeployedSubject(ctx, applied, signal) : null;
     const message = subject !== null && 'lost' in subject ? describeLostHooks(subject.lost) : '';
     if (subject !== null && !('lost' in subject)) {
@@ -79,9 +78,8 @@ async function runUninstall(
     completed.clear();
     if (message !== '') emitWarning('HooksLost', message);
     const finished: RunRecord = { ...record, hooks, endedAtMs: clock.nowMs(), outcome: 'succeeded', message };
-    store.deleteStack(applied.stack);
+    state.clearStack(applied.stack, 'uninstall');
     if (Object.keys(serviceFiles).length > 0) store.putWritten(applied.stack, serviceFiles);
-    clearInstalling(store, applied.stack);
     store.putRun(finished);
     return finished;
   } catch (error) {
@@ -101,11 +99,11 @@ async function runUninstall(
     const { observed } = await observer.observe('known');
     for (const volume of observed.volumes)
       if (volume.project === applied.project)
-        store.putValue(`orphaned/${volume.name}`, {
+        state.volume.orphaned.put(volume.name, {
           volume: volume.name,
           stack: applied.stack,
           sinceMs: clock.nowMs(),
-        } satisfies OrphanedVolume);
+        });
     await engine.down(applied.project, signal);
     await removePlaintext(deps, applied.stack);
     serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
@@ -114,6 +112,6 @@ async function runUninstall(
 
 export const describeLostHooks = (reason: string): string => `cannot run the stack's hooks: ${reason}`;
 
-export function listOrphanedVolumes(deps: Pick<Dependencies, 'store'>): readonly OrphanedVolume[] {
-  return [...deps.store.values('orphaned/').values()] as OrphanedVolume[];
+export function listOrphanedVolumes(deps: Pick<Dependencies, 'state'>): readonly OrphanedVolume[] {
+  return deps.state.volume.orphaned.list();
 }

@@ -7,7 +7,6 @@ import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
 import type { Desired, MountedContent } from '../../core/state/desired.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
-import { getGeneration } from '../../state/data-generations.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
@@ -93,7 +92,7 @@ function toRepositoryPath(deps: Dependencies, { stack, decrypted, overlay }: Des
   if (encrypted) return encrypted.oid === null ? null : encrypted.name;
   const path = pathWithin(getTreeDir(deps.settings.stateDir, stack), hostPath);
   if (path === null) return overlay ? pathWithin(overlay.directory, hostPath) : null;
-  for (const [declared, restored] of Object.entries(getGeneration(deps.store, stack)?.folders ?? {}))
+  for (const [declared, restored] of Object.entries(deps.state.stack.generations.get(stack)?.folders ?? {}))
     if (pathWithin(restored, path) !== null) return declared + path.slice(restored.length);
   return path;
 }

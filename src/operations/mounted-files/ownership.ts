@@ -4,7 +4,6 @@ import { join, relative } from 'node:path';
 import { findWritableTargets, isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
-import type { Store } from '../../ports/store.ts';
 import type { WritableFiles } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getTreeDir } from '../resolve/paths.ts';
@@ -14,16 +13,16 @@ export interface ServiceFile extends ChangedFile {
   readonly hostPath: string;
 }
 
-const writableKey = (stack: string): string => `writable/${stack}/files`;
-const readWritable = (store: Store, stack: string): WritableFiles | undefined =>
-  store.value(writableKey(stack)) as WritableFiles | undefined;
-
 const canWrite = (containers: StackMounts, hostPath: string): boolean =>
   containers.some((mounts) => findWritableTargets(mounts, hostPath).length > 0);
 
 /** Tests whether an earlier revision, deployed or failed, let a container write to a file. */
-function loadWasWritable(store: Store, stack: string, directory: string): (path: string) => boolean {
-  const recorded = new Set(readWritable(store, stack)?.paths);
+function loadWasWritable(
+  { store, state }: Pick<Dependencies, 'store' | 'state'>,
+  stack: string,
+  directory: string,
+): (path: string) => boolean {
+  const recorded = new Set(state.stack.writableFiles.get(stack)?.paths);
   const written = store.written(stack);
   const deployed = store.applied(stack)?.desired.services.map(listServiceMounts) ?? [];
   return (path) => {
@@ -38,7 +37,7 @@ function loadWasWritable(store: Store, stack: string, directory: string): (path:
 
 /** Returns the rules for a path relative to `directory`. */
 export async function loadOwnership(
-  { store, source, settings }: Dependencies,
+  { store, state, source, settings }: Dependencies,
   subject: ResolvedStack,
   directory = getTreeDir(settings.stateDir, subject.stack.name),
 ): Promise<(path: string) => FileOwnership> {
@@ -58,20 +57,20 @@ export async function loadOwnership(
       const mayDelete = mount !== hostPath && isWithin(mount, directory);
       return { keepsEdits: true, ...(mayDelete ? { mountFolder: relative(directory, mount) } : {}) };
     }
-    wasWritable ??= loadWasWritable(store, stack.name, directory);
+    wasWritable ??= loadWasWritable({ store, state }, stack.name, directory);
     const readers = contents.filter((mount) => isWithin(hostPath, mount.source));
     const isIgnored = readers.length > 0 && readers.every(({ onChange }) => onChange.kind === 'ignore');
     return isIgnored || wasWritable(path) ? { keepsEdits: true, resetsMode: true } : {};
   };
 }
 
-export function areWritableFilesRecorded({ store, settings }: Dependencies, subject: ResolvedStack): boolean {
+export function areWritableFilesRecorded({ state, settings }: Dependencies, subject: ResolvedStack): boolean {
   const { stack, resolved } = subject;
   const directory = getTreeDir(settings.stateDir, stack.name);
   const hasWritableMount = listStackMounts(subject)
     .flat()
     .some(({ source, readOnly }) => !readOnly && source !== null && isWithin(source, directory));
-  return !hasWritableMount || readWritable(store, stack.name)?.digest === resolved.desired.digest;
+  return !hasWritableMount || state.stack.writableFiles.get(stack.name)?.digest === resolved.desired.digest;
 }
 
 /**
@@ -83,7 +82,7 @@ export async function recordWritableFiles(
   subject: ResolvedStack,
   { deployed = false } = {},
 ): Promise<void> {
-  const { store, files, settings } = deps;
+  const { store, state, files, settings } = deps;
   const { name } = subject.stack;
   const ownership = await loadOwnership(deps, subject);
   const records = Object.entries(store.written(name)).filter(([path]) => ownership(path).keepsEdits);
@@ -94,19 +93,19 @@ export async function recordWritableFiles(
     for (const { path } of await files.changed(getTreeDir(settings.stateDir, name), Object.fromEntries(readOnly)))
       paths.add(path);
   }
-  const stored = readWritable(store, name);
-  if (stored === undefined && paths.size === 0 && areWritableFilesRecorded(deps, subject)) return;
+  const stored = state.stack.writableFiles.get(name);
+  if (stored === null && paths.size === 0 && areWritableFilesRecorded(deps, subject)) return;
   const next: WritableFiles = { digest: subject.resolved.desired.digest, paths: [...paths] };
-  if (JSON.stringify(next) !== JSON.stringify(stored)) store.putValue(writableKey(name), next);
+  if (JSON.stringify(next) !== JSON.stringify(stored)) state.stack.writableFiles.put(name, next);
 }
 
 /** The tracked files that a service has changed. Needs neither git nor the engine. */
 export async function listServiceFiles(
-  { store, files, settings }: Dependencies,
+  { store, state, files, settings }: Dependencies,
   stack: string,
 ): Promise<readonly ServiceFile[]> {
   const directory = getTreeDir(settings.stateDir, stack);
-  const wasWritable = loadWasWritable(store, stack, directory);
+  const wasWritable = loadWasWritable({ store, state }, stack, directory);
   const records = Object.entries(store.written(stack)).filter(([path]) => wasWritable(path));
   const changed = await files.changed(directory, Object.fromEntries(records));
   return changed

@@ -7,7 +7,6 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
-import { editedKey } from '../reconcile/evaluator.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import { withLeases } from '../with-leases.ts';
@@ -109,11 +108,11 @@ async function applyChoice(deps: Dependencies, subject: EvaluatedStack, selected
 
 /** No deploy is due for a file that git did not change. It is written now, and its services count as drifted. */
 async function resetFile(deps: Dependencies, subject: EvaluatedStack, { root, path }: Selected): Promise<void> {
-  const { store, files, source, settings } = deps;
+  const { state, files, source, settings } = deps;
   const { name } = subject;
   const { directory, files: tracked, before } = await root.describe(subject);
-  const edited = (store.value(editedKey(name)) as readonly string[] | undefined) ?? [];
-  store.putValue(editedKey(name), [...edited, join(directory, path)]);
+  const edited = state.stack.editedFiles.get(name) ?? [];
+  state.stack.editedFiles.put(name, [...edited, join(directory, path)]);
   const written = await files.materialize({
     directory,
     files: tracked.filter((file) => file.path === path),

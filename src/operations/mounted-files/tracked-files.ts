@@ -5,8 +5,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
-import type { Store } from '../../ports/store.ts';
-import { addGenerationCopies, getGeneration } from '../../state/data-generations.ts';
+import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
 import { filesToWrite, getTreeDir } from '../resolve/paths.ts';
@@ -18,19 +17,19 @@ export const getSavedDir = (stateDir: string, stack: string): string =>
   join(dirname(getTreeDir(stateDir, stack)), 'saved');
 
 /** Compares with the stored record only. */
-export function areFilesWritten(store: Store, stack: LoadedStack): boolean {
+export function areFilesWritten({ store, state }: Pick<Dependencies, 'store' | 'state'>, stack: LoadedStack): boolean {
   const written = store.written(stack.name);
-  const wanted = addGenerationCopies(filesToWrite(stack), getGeneration(store, stack.name));
+  const wanted = addGenerationCopies(filesToWrite(stack), state.stack.generations.get(stack.name));
   return wanted.length === Object.keys(written).length && wanted.every((file) => isUpToDate(written[file.path], file));
 }
 
 export async function describeFiles(deps: Dependencies, subject: ResolvedStack): Promise<FilesInput> {
-  const { store, settings, source } = deps;
+  const { store, state, settings, source } = deps;
   const { stack, snapshot, resolved } = subject;
   const directory = getTreeDir(settings.stateDir, stack.name);
   const before = store.written(stack.name);
   const ownership = await loadOwnership(deps, subject);
-  const generation = getGeneration(store, stack.name);
+  const generation = state.stack.generations.get(stack.name);
   const replacedByRestore = Object.keys(generation?.folders ?? {});
   const isFromArchive = Boolean(source.variant?.(snapshot.revision.commit));
   const isDeployedHere = store.applied(stack.name)?.desired.projectDir === resolved.desired.projectDir;

@@ -5,7 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import { addGenerationCopies, getGeneration } from '../../state/data-generations.ts';
+import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
@@ -122,7 +122,7 @@ async function describeLoss(
   { name, stack }: EvaluatedStack,
   move: MountMove,
 ): Promise<string | null> {
-  const files = addGenerationCopies(stack.files, getGeneration(deps.store, name));
+  const files = addGenerationCopies(stack.files, deps.state.stack.generations.get(name));
   const [from, to] = await Promise.all([deps.hostFiles.inspect(move.from), deps.hostFiles.inspect(move.to)]);
   // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
   if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'not visible to Windlass';

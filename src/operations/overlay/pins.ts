@@ -2,32 +2,30 @@
 import { join } from 'node:path';
 import type { Desired } from '../../core/state/desired.ts';
 import type { MountSourceInfo } from '../../ports/host-files.ts';
-import type { Store } from '../../ports/store.ts';
 import type { Pin } from '../../state/records/files.ts';
+import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-const pinsKey = (stack: string): string => `overlay-pins/${stack}`;
-
 /** Returns the stack's pins by repository path. */
-export function readPins(store: Store, stack: string): ReadonlyMap<string, Pin> {
-  return new Map(store.value(pinsKey(stack)) as readonly [string, Pin][] | undefined);
+export function readPins(state: State, stack: string): ReadonlyMap<string, Pin> {
+  return new Map(state.stack.overlayPins.get(stack));
 }
 
-export function arePinned(store: Store, { stack, overlay }: Desired): boolean {
-  const pins = readPins(store, stack);
+export function arePinned(state: State, { stack, overlay }: Desired): boolean {
+  const pins = readPins(state, stack);
   if (!overlay) return true;
   return overlay.paths.every((path) => pins.get(path)?.location === join(overlay.directory, path));
 }
 
 /** Pins of mounts that this revision lacks are kept, because a rollback may bring the mounts back. */
-export async function pinMounts({ store, hostFiles }: Dependencies, { stack, overlay }: Desired): Promise<void> {
+export async function pinMounts({ state, hostFiles }: Dependencies, { stack, overlay }: Desired): Promise<void> {
   if (!overlay) return;
-  const pins = new Map(readPins(store, stack));
+  const pins = new Map(readPins(state, stack));
   for (const path of overlay.paths) {
     const location = join(overlay.directory, path);
     pins.set(path, { location, inode: (await hostFiles.inspect(location))?.inode ?? '' });
   }
-  store.putValue(pinsKey(stack), [...pins]);
+  state.stack.overlayPins.put(stack, [...pins]);
 }
 
 /** An unmounted disk leaves an empty mount point behind, and the engine recreates a missing bind source empty. */

@@ -31,7 +31,7 @@ export async function placeMounts(
 ): Promise<ReadonlyMap<string, string>> {
   const { deps, stack, variant } = context;
   const isTrial = variant.isolated === true || variant.enclosed !== undefined;
-  const pins = isTrial ? new Map<string, Pin>() : readPins(deps.store, stack.name);
+  const pins = isTrial ? new Map<string, Pin>() : readPins(deps.state, stack.name);
   const placed = new Map<string, string>();
   if (deps.hostFiles.overlay === null && pins.size === 0) return placed;
   // Sorting puts a directory before the mounts inside it, which must see the same files.

@@ -1,43 +1,39 @@
 // The state remembers the overlay, so that a later command without `--overlay` sees the same files.
 import { Fault } from '../../core/fault.ts';
-import type { Store } from '../../ports/store.ts';
 import type { Pin } from '../../state/records/files.ts';
+import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { wasReplacedByEmptyDirectory } from './pins.ts';
 
-const OVERLAY_KEY = 'overlay';
-
-const readPin = (store: Store): Pin | undefined => store.value(OVERLAY_KEY) as Pin | undefined;
-
-export const storedOverlay = (store: Store): string | null => readPin(store)?.location ?? null;
+export const storedOverlay = (state: State): string | null => state.controller.overlay.get()?.location ?? null;
 
 /** Throws OVERLAY_UNAVAILABLE for a missing overlay, whose files would otherwise all count as deleted. */
 export async function requireOverlay({
-  store,
+  state,
   hostFiles,
-}: Pick<Dependencies, 'store' | 'hostFiles'>): Promise<Pin | null> {
+}: Pick<Dependencies, 'state' | 'hostFiles'>): Promise<Pin | null> {
   const path = hostFiles.overlay;
   if (path === null) return null;
   const unavailable = (reason: string): Fault =>
     new Fault('OVERLAY_UNAVAILABLE', `the overlay ${path} ${reason}`, { data: { path } });
   const info = await hostFiles.inspect(path);
   if (info?.kind !== 'directory') throw unavailable(info ? 'is not a directory' : 'does not exist');
-  const pin = readPin(store);
+  const pin = state.controller.overlay.get();
   if (pin && wasReplacedByEmptyDirectory(pin, info)) throw unavailable('is empty and is not the directory used before');
   return { location: path, inode: info.inode };
 }
 
 export async function rememberOverlay(deps: Dependencies): Promise<void> {
   const pin = await requireOverlay(deps);
-  if (JSON.stringify(pin) === JSON.stringify(readPin(deps.store) ?? null)) return;
-  if (pin === null) deps.store.deleteValue(OVERLAY_KEY);
-  else deps.store.putValue(OVERLAY_KEY, pin);
+  if (JSON.stringify(pin) === JSON.stringify(deps.state.controller.overlay.get())) return;
+  if (pin === null) deps.state.controller.overlay.delete();
+  else deps.state.controller.overlay.put(pin);
 }
 
 /** Stores the overlay in a run that may deploy nothing. A mistyped one must not replace the overlay that stacks use. */
 export async function rememberOverlayIfSafe(deps: Dependencies): Promise<void> {
-  const { store, hostFiles } = deps;
-  if (hostFiles.overlay === storedOverlay(store)) return;
+  const { store, state, hostFiles } = deps;
+  if (hostFiles.overlay === storedOverlay(state)) return;
   if (store.allApplied().some(({ desired }) => desired.overlay && desired.overlay.directory !== hostFiles.overlay))
     return;
   try {

@@ -17,13 +17,11 @@ export class OverlayRoot {
   readonly #deps: Dependencies;
   readonly #stack: string;
   readonly #directory: string;
-  readonly #key: string;
 
   constructor(deps: Dependencies, stack: string, directory: string) {
     this.#deps = deps;
     this.#stack = stack;
     this.#directory = directory;
-    this.#key = `overlay-files/${stack}`;
   }
 
   async describe(subject: ResolvedStack): Promise<FilesInput> {
@@ -50,7 +48,7 @@ export class OverlayRoot {
   }
 
   putWritten(written: Written): void {
-    this.#deps.store.putValue(this.#key, { ...this.#read(), written });
+    this.#deps.state.stack.overlayFiles.put(this.#stack, { ...this.#read(), written });
   }
 
   async listServiceFiles(): Promise<readonly ServiceFile[]> {
@@ -67,7 +65,7 @@ export class OverlayRoot {
     const tracked = listTrackedFiles(subject, paths);
     const written = this.#relevantRecords(paths, tracked);
     return (
-      arePinned(this.#deps.store, subject.resolved.desired) &&
+      arePinned(this.#deps.state, subject.resolved.desired) &&
       tracked.length === Object.keys(written).length &&
       tracked.every((file) => isUpToDate(written[file.path], file))
     );
@@ -90,7 +88,7 @@ export class OverlayRoot {
       const isFound = isNew && !record.written[path] && (await deps.files.exists(join(this.#directory, path)));
       if (isFound || record.preexisting.includes(path)) preexisting.push(path);
     }
-    deps.store.putValue(this.#key, { written: recordIntent(input.before, input.files), preexisting });
+    deps.state.stack.overlayFiles.put(this.#stack, { written: recordIntent(input.before, input.files), preexisting });
     if (input.files.length + Object.keys(input.before).length === 0) return;
     const written = await deps.files.materialize({
       ...input,
@@ -108,7 +106,7 @@ export class OverlayRoot {
   }
 
   #read(): OverlayRecord {
-    return (this.#deps.store.value(this.#key) as OverlayRecord | undefined) ?? { written: {}, preexisting: [] };
+    return this.#deps.state.stack.overlayFiles.get(this.#stack) ?? { written: {}, preexisting: [] };
   }
 
   /** A record without a tracked file causes a deletion, which is right only inside a folder that is still mounted. */

@@ -4,7 +4,6 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
-import { acceptedKey } from '../source/accept-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { isUnexpired, selectActiveHold } from './active-holds.ts';
 import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
@@ -34,9 +33,9 @@ export function findCurrentHold(
  * was undeclared when it was restored, its hold is bound to its first declaration, so that declaring it does not deploy
  * over the restored data.
  */
-export function updateRestoreHolds({ store, source }: Dependencies, { fleet, revision }: FleetSnapshot): void {
+export function updateRestoreHolds({ store, state, source }: Dependencies, { fleet, revision }: FleetSnapshot): void {
   // Only the accepted commit may bind or end a hold.
-  if (store.value(acceptedKey(source.spec.name)) !== revision.commit) return;
+  if (state.source.acceptedCommits.get(source.spec.name) !== revision.commit) return;
   for (const [name, holds] of store.allHolds()) {
     const declared = fleet.stacks.get(name)?.sourceDigest;
     if (declared === undefined) continue;
@@ -50,7 +49,7 @@ export function updateRestoreHolds({ store, source }: Dependencies, { fleet, rev
 }
 
 /** Lists the holds that are in effect, using only the stored state. */
-export function listVisibleHolds({ store, clock }: Dependencies, stack: string): readonly Hold[] {
+export function listVisibleHolds({ store, state, clock }: Dependencies, stack: string): readonly Hold[] {
   const applied = store.applied(stack);
   return store.holds(stack).filter(
     (hold) =>
@@ -60,7 +59,7 @@ export function listVisibleHolds({ store, clock }: Dependencies, stack: string):
         hold.whileDeclared === undefined &&
         isRestoredHold(hold) &&
         applied !== null &&
-        isCreatedByRequest(store, applied)
+        isCreatedByRequest(state, applied)
       ),
   );
 }

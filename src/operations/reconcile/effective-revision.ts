@@ -13,8 +13,6 @@ import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
 
-export const rollbackKey = (stack: string): string => `refused/${stack}`;
-
 export class EffectiveRevisions {
   readonly #deps: Dependencies;
   readonly #reader: FleetReader;
@@ -27,7 +25,7 @@ export class EffectiveRevisions {
   }
 
   readRollback(stack: string): RollbackRecord | null {
-    return (this.#deps.store.value(rollbackKey(stack)) as RollbackRecord | null) ?? null;
+    return this.#deps.state.stack.rollbacks.get(stack);
   }
 
   /**
@@ -55,7 +53,7 @@ export class EffectiveRevisions {
     outgoing?: OutgoingStacks,
   ): Promise<readonly StackEvaluation[]> {
     const syntheticCommits = new Map(
-      listRequestStacks(this.#deps.store, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
+      listRequestStacks(this.#deps, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
     );
     const evaluations = await this.#evaluator.evaluate(
       names.filter((name) => !syntheticCommits.has(name)),

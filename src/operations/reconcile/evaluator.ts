@@ -1,6 +1,6 @@
 // Evaluates stacks by comparing their desired, observed and applied state, without changing the engine.
 
-import type { DiffInput, Reloaded } from '../../core/diff/context.ts';
+import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -29,9 +29,6 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
 import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './port-and-name-conflicts.ts';
 import { checkStrandedData } from './stranded-data.ts';
-
-export const editedKey = (stack: string): string => `edited/${stack}`;
-export const reloadedKey = (stack: string): string => `reloaded/${stack}`;
 
 export class StackEvaluator {
   readonly #deps: Dependencies;
@@ -138,7 +135,7 @@ export class StackEvaluator {
       };
     let resolved: Resolved;
     try {
-      rediscoverGeneration(this.#deps.store, name, getTreeDir(this.#deps.settings.stateDir, name), index);
+      rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
       resolved = await this.#resolver.resolve(stack, snapshot, signal);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
@@ -175,7 +172,7 @@ export class StackEvaluator {
     resolved: Resolved,
     index: ObservedIndex,
   ): Promise<EvaluatedStack> {
-    const { store } = this.#deps;
+    const { store, state } = this.#deps;
     const { desired } = resolved;
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
@@ -186,7 +183,7 @@ export class StackEvaluator {
       adopt: stack.adopt,
       attempted: attempt !== null,
       edited: await this.listEditedFiles({ stack, snapshot, resolved }),
-      reloaded: listReloadMounts(desired) ? (store.value(reloadedKey(stack.name)) as Reloaded | undefined) : undefined,
+      reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };
     return {
       kind: 'judged',
@@ -211,7 +208,7 @@ export class StackEvaluator {
       service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
     );
     if (mounted.length === 0) return [];
-    const { files, settings, store } = this.#deps;
+    const { files, settings, store, state } = this.#deps;
     const current = await files.edited({
       directory: getTreeDir(settings.stateDir, stack),
       written: store.written(stack),
@@ -219,7 +216,7 @@ export class StackEvaluator {
       ownership: await loadOwnership(this.#deps, subject),
     });
     // These files are already repaired, but their containers may still see the edited version.
-    const before = (store.value(editedKey(stack)) as readonly string[] | undefined) ?? [];
+    const before = state.stack.editedFiles.get(stack) ?? [];
     return [...new Set([...current, ...before, ...(await findDamagedPlaintext(this.#deps, desired))])];
   }
 }

@@ -33,7 +33,7 @@ export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied
 
 /** Lists the undeclared stacks, and those of them whose ports and container names a deploy may take over. */
 export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): OutgoingStacks {
-  const inventory = listInventory(deps.store);
+  const inventory = listInventory(deps);
   return {
     pruned: listUnguarded(planPrune(fleet, inventory, deps.settings.pruneLimit)),
     undeclared: listUndeclared(fleet, inventory),
@@ -54,7 +54,7 @@ export async function uninstallUndeclared(
     const { stack } = applied;
     try {
       // A successor's deploy or another process may have removed the stack since the list was made.
-      if (!isInInventory(deps.store, stack) || shouldKeep?.(applied)) continue;
+      if (!isInInventory(deps, stack) || shouldKeep?.(applied)) continue;
       removed.push(await uninstall(ctx, applied, trigger, signal));
       onRemoved?.(applied);
       onEvent(publishUninstalled(deps, stack, revision));

@@ -5,7 +5,6 @@ import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
-import { getGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { checkAdoption } from '../overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
@@ -39,7 +38,7 @@ export async function checkStrandedData(deps: Dependencies, evaluated: Evaluated
 
 /** A database keeps the password that it was created with, and its container may hold the last copy of it. */
 function checkLostSecrets(
-  { store }: Dependencies,
+  { state }: Dependencies,
   { name, applied, attempt, resolved, index }: EvaluatedStack,
 ): Fault | null {
   const { desired, unminted } = resolved;
@@ -49,7 +48,7 @@ function checkLostSecrets(
     ...desired.volumes
       .filter((volume) => index.volumes.get(volume.name)?.project === desired.project)
       // A recorded uninstall leaves the stack's secrets in the vault, so the missing ones must be new.
-      .filter((volume) => store.value(`orphaned/${volume.name}`) === undefined)
+      .filter((volume) => state.volume.orphaned.get(volume.name) === null)
       .map((volume) => `volume ${volume.name}`),
   ];
   if (existing === undefined) return null;
@@ -63,13 +62,13 @@ function checkLostSecrets(
 
 /** When a stack's folder moves in git, the untracked files that its services wrote stay at the old path. */
 async function checkMovedFolder(
-  { files, settings, store }: Dependencies,
+  { files, settings, store, state }: Dependencies,
   { name, applied, resolved }: EvaluatedStack,
 ): Promise<Fault | null> {
   const directory = getTreeDir(settings.stateDir, name);
   const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
   if (from === to || !isBelow(from, directory)) return null;
-  const restored = Object.entries(getGeneration(store, name)?.folders ?? {})
+  const restored = Object.entries(state.stack.generations.get(name)?.folders ?? {})
     .filter(([path]) => `${directory}/${path}`.startsWith(`${from}/`))
     .map(([, path]) => `${directory}/${path}`);
   for (const folder of [from, ...restored]) {

@@ -13,8 +13,8 @@ export interface StatusUpdate {
   readonly event: StackEvent | null;
 }
 
-export const readHealTimes = ({ store }: Dependencies, stack: string): readonly number[] =>
-  (store.value(`heals/${stack}`) as number[] | null) ?? [];
+export const readHealTimes = ({ state }: Dependencies, stack: string): readonly number[] =>
+  state.stack.healTimes.get(stack) ?? [];
 
 /**
  * The conditions describe the evaluated commit, because a newer one may have arrived since. For a rolled back stack

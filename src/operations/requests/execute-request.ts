@@ -1,6 +1,7 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
 import { asFault, Fault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -13,7 +14,7 @@ import { isRestoreRunning } from '../restore/restore.ts';
 import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { withLeases } from '../with-leases.ts';
-import { holdUnrestoredStacks, intentKey, listRequestTargets } from './pending-restores.ts';
+import { holdUnrestoredStacks, listRequestTargets } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
 import {
   computeOperationDigest,
@@ -42,7 +43,7 @@ export async function claimAndExecute(
   signal: AbortSignal,
 ): Promise<RequestSnapshot | null> {
   const { deps } = ctx;
-  const { clock, store } = deps;
+  const { clock, state } = deps;
   const { request } = evaluated.evaluation;
   if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
   const planned = await planRequestOperation(ctx, request, signal);
@@ -80,7 +81,7 @@ export async function claimAndExecute(
       if (subject === null || effective === null)
         throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
       // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
-      store.putValue(intentKey(evaluated.id), work);
+      state.request.intents.put(evaluated.id, work);
       await storeDiscards(ctx, evaluated.id, request, signal);
       const claimResult = trust.ledger.claim(
         {
@@ -154,7 +155,7 @@ async function executeClaimed(
     id: clock.id(),
     stack,
     operation: work.operation,
-    trigger: `request ${id}`,
+    trigger: formatRequestTrigger(id),
     revision: trust.tip,
     digest: trust.ledger.findClaim(id)?.plan ?? '',
     startedAtMs: clock.nowMs(),
@@ -210,8 +211,8 @@ export function findBlockingRequest(
   if (request === null) return null;
   const stacks = new Set([...listRequestTargets(request), ...('stack' in request ? [request.stack] : [])]);
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
-    const work = deps.store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
-    if (work !== undefined && listOperationStacks(work).some((stack) => stacks.has(stack))) return snapshot.id;
+    const work = deps.state.request.intents.get(snapshot.id);
+    if (work !== null && listOperationStacks(work).some((stack) => stacks.has(stack))) return snapshot.id;
   }
   return null;
 }
@@ -228,12 +229,12 @@ export async function resumeClaimedRequests(
   log: RequestLog,
 ): Promise<{ readonly done: readonly RequestSnapshot[]; readonly isStale: boolean }> {
   const { deps } = ctx;
-  const { store, clock, redact } = deps;
+  const { state, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
-    const work = store.value(intentKey(snapshot.id)) as RequestOperation | undefined;
-    if (work === undefined) {
+    const work = state.request.intents.get(snapshot.id);
+    if (work === null) {
       // Without the stored plan, there is no safe way to resume or repeat the request.
       const detail = 'the request was interrupted and its stored plan is missing';
       const request = trust.requests.find(({ id }) => id === snapshot.id)?.evaluation.request;

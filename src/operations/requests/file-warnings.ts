@@ -4,6 +4,7 @@ import { isReachable, REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.t
 import { advanceRequest } from '../../core/request/transitions.ts';
 import { requestPath } from '../../core/trust/request/request-file.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { Repository } from '../../state/repository.ts';
 import type { OperationContext } from '../context.ts';
 import { describeClaim, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import type { RequestLog } from './request-status.ts';
@@ -45,39 +46,38 @@ export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSn
 
 /** Warns about skipped, misnamed and reused request files. A warning repeats only when its files change. */
 export function reportIgnoredFiles({ deps }: OperationContext, trust: TrustSnapshot, report: RequestLog): void {
-  const { store, source, redact } = deps;
+  const { state, source, redact } = deps;
   const { skippedCount, misnamed, tip, requests, ledger } = trust;
   const claimed = new Map(ledger.claims().map((claim) => [claim.id, claim.subject]));
   const rewritten = requests.filter(
     ({ id, evaluation }) => claimed.has(id) && evaluation.subject !== null && evaluation.subject !== claimed.get(id),
   );
-  const warnings: readonly (readonly [string, unknown, string])[] = [
+  const warnings: readonly [reported: Repository<string | number>, value: string | number, message: string][] = [
     [
-      'requests-passed-over',
+      state.source.skippedRequests,
       skippedCount,
       skippedCount === 0
         ? ''
         : `skipped ${skippedCount} files in requests/ because there are too many; remove finished requests`,
     ],
     [
-      'requests-misnamed',
+      state.source.misnamedRequests,
       misnamed.map(({ path }) => path).join('\n'),
       misnamed.length === 0
         ? ''
         : `ignoring ${misnamed.map(({ path }) => JSON.stringify(path)).join(', ')}: name a request requests/ID.yaml, using only lower-case letters, digits, - and _ in the ID`,
     ],
     [
-      'requests-rewritten',
+      state.source.rewrittenRequests,
       rewritten.map(({ id, evaluation }) => `${id} ${evaluation.subject}`).join('\n'),
       rewritten.length === 0
         ? ''
         : `${rewritten.map(({ id, path }) => `${path} differs from the request that ${describeClaim(ledger, id)}`).join(', ')}: request IDs cannot be reused, so choose a new ID`,
     ],
   ];
-  for (const [keyPrefix, value, message] of warnings) {
-    const key = `${keyPrefix}/${source.spec.name}`;
-    if ((store.value(key) ?? (message === '' ? value : null)) === value) continue;
-    store.putValue(key, value);
+  for (const [reported, value, message] of warnings) {
+    if ((reported.get(source.spec.name) ?? (message === '' ? value : null)) === value) continue;
+    reported.put(source.spec.name, value);
     if (message === '') continue;
     report(redact(message));
     publishEvent(deps, { stack: '@fleet', level: 'warning', reason: 'Request', message, revision: tip });

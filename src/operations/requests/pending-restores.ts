@@ -3,20 +3,11 @@
 import { asFault } from '../../core/fault.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
-import type { RequestOperation } from '../../state/records/request-intent.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { NO_PENDING_RESTORES, type PendingRestores } from '../reconcile/current-hold.ts';
 import { createUnrestoredHold } from '../reconcile/request-holds.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 import { listRestoreTargets } from './request-operation.ts';
-
-/** This key stores a request's plan from just before its claim until it finishes. */
-export const intentKey = (id: string): string => `request-intent/${id}`;
-
-/**
- * These keys list the stacks that an approved request will restore, until it succeeds or the stacks are put on hold.
- */
-const AWAITED_PREFIX = 'request-awaited/';
 
 /** Read-only, and never throws. A read failure is returned as `unknown`, because any stack could be affected. */
 export async function findPendingRestores(deps: Dependencies, tip: string): Promise<PendingRestores> {
@@ -30,15 +21,14 @@ export async function findPendingRestores(deps: Dependencies, tip: string): Prom
         for (const stack of listRequestTargets(evaluation.request)) stacks.set(stack, id);
     // Running and interrupted requests have consumed their statements, so they no longer evaluate as ready.
     for (const { id, state } of ledger.snapshots()) {
-      const work = deps.store.value(intentKey(id)) as RequestOperation | undefined;
-      if (work !== undefined && (state === 'claimed' || state === 'executing'))
+      const work = deps.state.request.intents.get(id);
+      if (work !== null && (state === 'claimed' || state === 'executing'))
         for (const stack of listRestoreTargets(work)) stacks.set(stack, id);
     }
-    for (const [key, names] of deps.store.values(AWAITED_PREFIX)) {
-      const id = key.slice(AWAITED_PREFIX.length);
+    for (const [id, names] of deps.state.request.awaitedStacks.entries()) {
       // A successful request needs no hold, and a running request places its own holds if it fails.
-      if (ledger.snapshot(id)?.state === 'succeeded' || deps.store.value(intentKey(id)) !== undefined) continue;
-      for (const stack of names as readonly string[]) if (!stacks.has(stack)) lost.set(stack, id);
+      if (ledger.snapshot(id)?.state === 'succeeded' || deps.state.request.intents.get(id) !== null) continue;
+      for (const stack of names) if (!stacks.has(stack)) lost.set(stack, id);
     }
     return { stacks, abandoned: lost, unknown: null };
   } catch (error) {
@@ -55,18 +45,18 @@ const isAuthorised = ({ state, reason, requester, missing }: RequestEvaluation):
 
 /** Stores the pending restores. Stacks whose restore was cancelled are held first, so that they never deploy empty. */
 export function recordPendingRestores(deps: Dependencies, { stacks, abandoned: lost, unknown }: PendingRestores): void {
-  const { store } = deps;
+  const { state } = deps;
   if (unknown !== null) return;
   const groupByRequest = (requestByStack: ReadonlyMap<string, string>): ReadonlyMap<string, readonly string[]> =>
     Map.groupBy([...requestByStack.keys()], (stack) => requestByStack.get(stack) ?? '');
   const awaited = groupByRequest(stacks);
   for (const [id, names] of groupByRequest(lost)) holdUnrestoredStacks(deps, id, names);
-  for (const key of store.values(AWAITED_PREFIX).keys())
-    if (!awaited.has(key.slice(AWAITED_PREFIX.length))) store.deleteValue(key);
+  for (const id of state.request.awaitedStacks.entries().keys())
+    if (!awaited.has(id)) state.request.awaitedStacks.delete(id);
   for (const [id, names] of awaited) {
-    const stored = store.value(`${AWAITED_PREFIX}${id}`) as readonly string[] | undefined;
+    const stored = state.request.awaitedStacks.get(id);
     // This runs on every poll, so write only on change.
-    if (stored?.join() !== [...names].sort().join()) store.putValue(`${AWAITED_PREFIX}${id}`, [...names].sort());
+    if (stored?.join() !== [...names].sort().join()) state.request.awaitedStacks.put(id, [...names].sort());
   }
 }
 

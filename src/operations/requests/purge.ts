@@ -4,7 +4,7 @@ import type { Purge } from '../../core/spec/kinds/request.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Observed, ObservedVolume } from '../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
-import { clearGenerationVolumes, deleteRetainedRecord } from '../../state/data-generations.ts';
+import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import type { PurgePlan } from '../../state/records/request-intent.ts';
 import { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -81,8 +81,7 @@ export async function planPurge(
     if (used) {
       const fleet = container.project === stack ? await loadValidFleet(deps) : null;
       const isPruneCandidate =
-        fleet !== null &&
-        listUndeclared(fleet, listInventory(deps.store)).some((candidate) => candidate.stack === stack);
+        fleet !== null && listUndeclared(fleet, listInventory(deps)).some((candidate) => candidate.stack === stack);
       const nextStep = isPruneCandidate ? `run \`windlass prune ${stack}\`` : 'remove the stack from the fleet';
       return { kind: 'wait', why: `volume ${used.name} is in use by container ${container.name}: ${nextStep} first` };
     }
@@ -122,7 +121,7 @@ function describeUnknownVolume(
  * but a different creation time is never removed.
  */
 export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
-  const { payloads, store } = deps;
+  const { payloads, state } = deps;
   if (!payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
   for (const { name, createdAt } of plan.volumes) {
     signal.throwIfAborted();
@@ -132,8 +131,8 @@ export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSi
         data: { volume: name },
       });
     if (volume !== null) await payloads.removeVolume(name, signal);
-    store.deleteValue(`orphaned/${name}`);
-    deleteRetainedRecord(store, name);
+    state.volume.orphaned.delete(name);
+    state.volume.retained.delete(name);
   }
   await clearPurgedStack(deps, plan.stack);
   return plan.volumes.map((volume) => volume.name);
@@ -143,15 +142,15 @@ export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSi
  * Deletes the state of an undeclared stack once it has no containers or volumes, so that it is not redeployed empty.
  */
 async function clearPurgedStack(deps: Dependencies, stack: string): Promise<void> {
-  const { store } = deps;
+  const { state } = deps;
   const fleet = await loadValidFleet(deps);
   if (fleet === null || fleet.stacks.has(stack) || fleet.broken.has(stack)) return;
-  const record = listInventory(store).find((entry) => entry.stack === stack);
+  const record = listInventory(deps).find((entry) => entry.stack === stack);
   const project = record?.project ?? stack;
   const { observed } = await new EngineObserver(deps.engine).observe('known');
   if ([...observed.containers, ...observed.volumes].some((resource) => resource.project === project)) return;
-  if (record === undefined) clearGenerationVolumes(store, stack);
-  else if (isCreatedByRequest(store, record)) deleteRequestStack(store, stack, true);
+  if (record === undefined) clearGenerationVolumes(state, stack);
+  else if (isCreatedByRequest(state, record)) deleteRequestStack(state, stack, true);
 }
 
 /** Returns null if the fleet is unreadable or has errors, because its declared stacks are then unknown. */

@@ -45,7 +45,6 @@ export async function listRequestDiscards(
   return discards;
 }
 
-const discardsKey = (id: string): string => `discards/${id}`;
 /** Measuring sizes must not delay a request for long. */
 const MEASURE_TIMEOUT_MS = 60_000;
 
@@ -56,7 +55,7 @@ export async function storeDiscards(
   request: Request,
   signal: AbortSignal,
 ): Promise<void> {
-  const { store, clock } = ctx.deps;
+  const { state, clock } = ctx.deps;
   try {
     const discards = await listRequestDiscards(
       ctx,
@@ -64,12 +63,12 @@ export async function storeDiscards(
       AbortSignal.any([signal, AbortSignal.timeout(MEASURE_TIMEOUT_MS)]),
     );
     const record: DiscardsRecord = { id, discards, endedAtMs: clock.nowMs() };
-    if (discards.length > 0) store.putValue(discardsKey(id), record);
+    if (discards.length > 0) state.request.discards.put(id, record);
   } catch (error) {
     if (!(error instanceof Fault)) throw error;
   }
 }
 
 /** Returns the discards that were stored at the claim, or null if there is no record. */
-export const getStoredDiscards = ({ store }: Pick<Dependencies, 'store'>, id: string): readonly Discard[] | null =>
-  (store.value(discardsKey(id)) as DiscardsRecord | undefined)?.discards ?? null;
+export const getStoredDiscards = ({ state }: Pick<Dependencies, 'state'>, id: string): readonly Discard[] | null =>
+  state.request.discards.get(id)?.discards ?? null;

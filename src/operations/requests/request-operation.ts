@@ -1,17 +1,16 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
 import { Fault, type FaultCode } from '../../core/fault.ts';
+import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { runClone } from '../restore/clone/clone.ts';
-import { getCloneRecord } from '../restore/clone/clone-record.ts';
 import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
 import { computeRestoreDigest, planRestore } from '../restore/plan/plan-restore.ts';
 import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
-import { getRecoverRecord, recover } from '../restore/recover/recover.ts';
+import { recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
-import { getRestoreRecord } from '../restore/restore-record.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 
 export type RequestPlanResult =
@@ -92,11 +91,11 @@ function computePlanDigest(work: RequestOperation): string {
 export function findConflictingRecord({ deps }: OperationContext, id: string, work: RequestOperation): string | null {
   if (work.operation === 'purge') return null;
   const hasRecord =
-    (work.operation === 'recover' && getRecoverRecord(deps, id) !== null) ||
-    ((work.operation === 'clone' || work.operation === 'move') && getCloneRecord(deps, id) !== null);
+    (work.operation === 'recover' && deps.state.request.recoveries.get(id) !== null) ||
+    ((work.operation === 'clone' || work.operation === 'move') && deps.state.request.clones.get(id) !== null);
   if (hasRecord) return id;
   const names = work.operation === 'restore' ? [id] : listRestoreTargets(work).map((target) => `${id}-${target}`);
-  return names.find((name) => getRestoreRecord(deps, name) !== null) ?? null;
+  return names.find((name) => deps.state.request.restores.get(name) !== null) ?? null;
 }
 
 /** Returns the stack under which events and runs are recorded. A recovery uses its first stack. */
@@ -149,7 +148,7 @@ export async function executeRequestOperation(
     const removed = await purge(ctx.deps, work.plan, options.signal);
     return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
   }
-  const trigger = `request ${id}`;
+  const trigger = formatRequestTrigger(id);
   const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
   if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
   if (work.operation !== 'restore') {
@@ -157,9 +156,9 @@ export async function executeRequestOperation(
       (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move }) })).archive;
     return runClone(ctx, work.plan, { ...withSafetyBackup, id, backUpSource: archiveLive });
   }
-  if (getRestoreRecord(ctx.deps, id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
+  if (ctx.deps.state.request.restores.get(id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });
   else await resumeRestore(ctx, id, withSafetyBackup);
-  const record = getRestoreRecord(ctx.deps, id);
+  const record = ctx.deps.state.request.restores.get(id);
   if (record?.phase !== 'done')
     throw new Fault(
       'RESTORE_FAILED',

@@ -2,9 +2,6 @@
 
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getCloneRecord } from '../restore/clone/clone-record.ts';
-import { getRecoverRecord } from '../restore/recover/recover.ts';
-import { getRestoreRecord } from '../restore/restore-record.ts';
 
 export interface RequestProgressItem {
   readonly item: string;
@@ -13,14 +10,14 @@ export interface RequestProgressItem {
 }
 
 /** The list is empty for a purge and for a request that has not started. */
-export function listRequestProgress(deps: Pick<Dependencies, 'store'>, id: string): readonly RequestProgressItem[] {
-  const recovered = getRecoverRecord(deps, id);
+export function listRequestProgress(deps: Pick<Dependencies, 'state'>, id: string): readonly RequestProgressItem[] {
+  const recovered = deps.state.request.recoveries.get(id);
   if (recovered)
     return Object.entries(recovered.outcomes).flatMap(([target, { state, message }]) => [
       { item: target, state: message === '' ? state : `${state}: ${message}` },
       ...listAttempts(deps, `${id}-${target}`).flatMap((attempt) => listRestoreItems(attempt, `${target}, `)),
     ]);
-  const cloned = getCloneRecord(deps, id);
+  const cloned = deps.state.request.clones.get(id);
   if (cloned)
     return [
       ...(cloned.archive === null ? [] : [{ item: 'archive', state: cloned.archive }]),
@@ -29,15 +26,15 @@ export function listRequestProgress(deps: Pick<Dependencies, 'store'>, id: strin
         ? []
         : listAttempts(deps, `${id}-${cloned.restore.target}`).flatMap((attempt) => listRestoreItems(attempt, ''))),
     ];
-  const restored = getRestoreRecord(deps, id);
+  const restored = deps.state.request.restores.get(id);
   return restored ? listRestoreItems(restored, '') : [];
 }
 
 /** Lists all attempts. An aborted restore is retried under the same ID with a numeric suffix. */
-function listAttempts(deps: Pick<Dependencies, 'store'>, id: string): readonly RestoreRecord[] {
+function listAttempts(deps: Pick<Dependencies, 'state'>, id: string): readonly RestoreRecord[] {
   const attempts: RestoreRecord[] = [];
   for (let count = 1; ; count++) {
-    const record = getRestoreRecord(deps, count === 1 ? id : `${id}-${count}`);
+    const record = deps.state.request.restores.get(count === 1 ? id : `${id}-${count}`);
     if (!record) return attempts;
     attempts.push(record);
   }

@@ -8,7 +8,6 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
-import { intentKey } from './pending-restores.ts';
 
 /** The stored reason of a request that is authorised but blocked. */
 const WAITING_REASON = 'waits';
@@ -108,8 +107,8 @@ export function finishRequest(
   snapshot: RequestSnapshot,
   log: RequestLog,
 ): RequestSnapshot {
-  const { store, redact } = ctx.deps;
-  store.deleteValue(intentKey(snapshot.id));
+  const { state, redact } = ctx.deps;
+  state.request.intents.delete(snapshot.id);
   const level = snapshot.state === 'succeeded' ? 'info' : 'error';
   publishEvent(ctx.deps, {
     stack,

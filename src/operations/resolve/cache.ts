@@ -23,12 +23,9 @@ export interface ResolveResult extends ResolveMetadata {
   readonly unminted: readonly SecretRef[];
 }
 
-const metadataKey = (stack: string): string => `secrets/${stack}`;
-
 /** Whether the stack used a secret from the vault when it was last resolved. */
-export const usesVaultSecrets = ({ store }: Pick<Dependencies, 'store'>, stack: string): boolean =>
-  (store.value(metadataKey(stack)) as ResolveMetadata | undefined)?.secrets.some(({ scheme }) => scheme === 'vault') ??
-  false;
+export const usesVaultSecrets = ({ state }: Pick<Dependencies, 'state'>, stack: string): boolean =>
+  state.stack.resolveMetadata.get(stack)?.secrets.some(({ scheme }) => scheme === 'vault') ?? false;
 
 export class ResolveCache {
   readonly #deps: Dependencies;
@@ -43,10 +40,10 @@ export class ResolveCache {
   /** Random per state directory, so that digests of masked values mean nothing elsewhere. */
   salt(): string {
     if (this.#salt !== null) return this.#salt;
-    const { store, clock } = this.#deps;
-    const stored = store.value('salt');
-    const salt = typeof stored === 'string' ? stored : clock.id();
-    if (salt !== stored) store.putValue('salt', salt);
+    const { state, clock } = this.#deps;
+    const stored = state.controller.salt.get();
+    const salt = stored ?? clock.id();
+    if (salt !== stored) state.controller.salt.put(salt);
     this.#salt = salt;
     return salt;
   }
@@ -74,9 +71,9 @@ export class ResolveCache {
     const { name } = request.stack;
     const remembered = this.#results.get(name);
     if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
-    const { store } = this.#deps;
+    const { store, state } = this.#deps;
     const desired = store.resolved(name);
-    const metadata = store.value(metadataKey(name)) as ResolveMetadata | undefined;
+    const metadata = state.stack.resolveMetadata.get(name);
     if (desired?.inputDigest !== inputDigest || metadata?.inputDigest !== inputDigest) return null;
     const stored = { ...metadata, desired, unminted: [] };
     if (!(await this.#isCurrent(stored, request))) return null;
@@ -106,7 +103,7 @@ export class ResolveCache {
     if (unminted.length > 0) return;
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
-    this.#deps.store.putValue(metadataKey(desired.stack), metadata);
+    this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);
   }
 
   async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {

@@ -4,7 +4,6 @@ import { Fault } from '../../core/fault.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Model } from '../../core/state/desired.ts';
-import { getGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
@@ -92,9 +91,9 @@ export class Resolver {
   }
 
   #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
-    const { source, store } = this.#deps;
+    const { source, state } = this.#deps;
     const variant = source.variant?.(snapshot.revision.commit);
-    const generation = variant?.generation ?? getGeneration(store, stack.name);
+    const generation = variant?.generation ?? state.stack.generations.get(stack.name);
     return { ...variant, ...(generation === null ? {} : { generation }) };
   }
 

@@ -16,7 +16,6 @@ import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
-import { setSecretRedirect } from './first-boot-secrets.ts';
 
 export interface BootOptions {
   readonly signal: AbortSignal;
@@ -50,17 +49,17 @@ export async function runFirstBoot(
   { signal, note }: BootOptions,
 ): Promise<void> {
   const { deps } = ctx;
-  const { store, settings, clock } = deps;
+  const { state, settings, clock } = deps;
   const name = toFirstBootName(plan.target);
   const tree = getTreeDir(settings.stateDir, plan.target);
-  putGeneration(store, name, {
+  putGeneration(state, name, {
     volumes: plan.generation.volumes,
     folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
   });
-  setSecretRedirect(store, name, plan.target);
+  state.stack.secretRedirects.put(name, plan.target);
   const synthetic = buildBootCommit(plan);
   await protectSealed(deps, synthetic);
-  const commit = putSyntheticCommit(store, synthetic);
+  const commit = putSyntheticCommit(state, synthetic);
   note(`first boot as ${name}`);
   const evaluated = await deployForRestore(ctx, await evaluateForRestore(ctx, name, commit), 'heal', signal);
   if (plan.restoreJobs.length > 0) {
@@ -83,19 +82,19 @@ export async function runFirstBoot(
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
 export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, signal: AbortSignal): Promise<void> {
   const { deps } = ctx;
-  const { engine: runtime, store, files, settings } = deps;
+  const { engine: runtime, state, files, settings } = deps;
   const { payloads } = requireArchiveTools(deps);
   const name = toFirstBootName(plan.target);
   // The generation is stored first, so without it there is nothing to remove.
-  if (store.value(`generation/${name}`) === undefined) return;
+  if (state.stack.generations.get(name) === null) return;
   await runtime.down(name, signal);
   const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
-  store.deleteStack(name);
-  store.deleteValue(`restored/${computeSyntheticId(buildBootCommit(plan))}`);
-  setSecretRedirect(store, name, null);
-  putGeneration(store, name, null);
+  state.clearStack(name, 'reset');
+  state.archive.syntheticCommits.delete(computeSyntheticId(buildBootCommit(plan)));
+  state.stack.secretRedirects.delete(name);
+  putGeneration(state, name, null);
 }
 
 /** Stops the services in reverse dependency order, each with its own grace period. */

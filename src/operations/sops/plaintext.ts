@@ -9,10 +9,8 @@ import type { Dependencies } from '../dependencies.ts';
 
 export const MAX_ENCRYPTED_BYTES = 8 * 1024 * 1024;
 
-const storeKey = (stack: string): string => `decrypted/${stack}`;
-
-const readWritten = ({ store }: Dependencies, stack: string): DecryptedFiles =>
-  (store.value(storeKey(stack)) as DecryptedFiles | undefined) ?? {};
+const readWritten = ({ state }: Dependencies, stack: string): DecryptedFiles =>
+  state.stack.decryptedFiles.get(stack) ?? {};
 
 export const getDecryptedDir = (stateDir: string, stack: string): string =>
   join(stateDir, 'stacks', stack, 'decrypted');
@@ -51,7 +49,7 @@ export async function isPlaintextCurrent(deps: Dependencies, desired: Desired): 
 
 /** Writes the files that are missing or outdated, and removes those that are no longer mounted. */
 export async function writePlaintext(deps: Dependencies, desired: Desired): Promise<void> {
-  const { plaintextFiles, settings, store } = deps;
+  const { plaintextFiles, settings, state } = deps;
   const { stack, decrypted } = desired;
   if (!decrypted) return removePlaintext(deps, stack);
   const before = readWritten(deps, stack);
@@ -77,12 +75,12 @@ export async function writePlaintext(deps: Dependencies, desired: Desired): Prom
     if (content) await plaintextFiles.write(directory, { path, content, executable, inPlace });
     written[path] = { digest, fingerprint: await plaintextFiles.fingerprint(path) };
   }
-  store.putValue(storeKey(stack), written);
+  state.stack.decryptedFiles.put(stack, written);
 }
 
-export async function removePlaintext({ plaintextFiles, settings, store }: Dependencies, stack: string): Promise<void> {
+export async function removePlaintext({ plaintextFiles, settings, state }: Dependencies, stack: string): Promise<void> {
   await plaintextFiles.prune(getDecryptedDir(settings.stateDir, stack), []);
-  if (store.value(storeKey(stack)) !== undefined) store.deleteValue(storeKey(stack));
+  if (state.stack.decryptedFiles.get(stack) !== null) state.stack.decryptedFiles.delete(stack);
 }
 
 async function readCiphertext({ source, hostFiles }: Dependencies, file: DecryptedFile): Promise<Uint8Array> {

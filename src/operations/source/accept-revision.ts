@@ -4,19 +4,13 @@ import { Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { rememberOverlayIfSafe } from '../overlay/setting.ts';
 
-export const acceptedKey = (source: string): string => `accepted/${source}`;
-/** The key of the SourceSpec that this state directory was last deployed from. */
-export const SOURCE_KEY = 'source';
-
-const rewrittenTipKey = (source: string): string => `rewritten-tip/${source}`;
-
 /** Returns the last tip that the controller rejected for its rewritten history, or null. */
-export const readRewrittenTip = ({ store, source }: Dependencies): string | null =>
-  (store.value(rewrittenTipKey(source.spec.name)) as string | undefined) ?? null;
+export const readRewrittenTip = ({ state, source }: Dependencies): string | null =>
+  state.source.rewrittenTips.get(source.spec.name);
 
 /** The record tells the controller later, even after a restart, whether this tip was accepted or replaced. */
 export function recordRewrittenTip(deps: Dependencies, tip: string): void {
-  if (readRewrittenTip(deps) !== tip) deps.store.putValue(rewrittenTipKey(deps.source.spec.name), tip);
+  if (readRewrittenTip(deps) !== tip) deps.state.source.rewrittenTips.put(deps.source.spec.name, tip);
 }
 
 /**
@@ -24,8 +18,8 @@ export function recordRewrittenTip(deps: Dependencies, tip: string): void {
  * ledger as well as the state, because restoring the state does not roll the ledger back.
  */
 export async function checkAncestry(deps: Dependencies, tip: string): Promise<Fault | null> {
-  const { source, store, trust } = deps;
-  const accepted = new Set([store.value(acceptedKey(source.spec.name)), trust?.ledger?.acceptedTip()]);
+  const { source, state, trust } = deps;
+  const accepted = new Set([state.source.acceptedCommits.get(source.spec.name), trust?.ledger?.acceptedTip()]);
   for (const commit of accepted)
     if (typeof commit === 'string' && commit !== tip && !(await descendsFrom(deps, tip, commit)))
       return createRewrittenFault(deps, tip, commit);
@@ -47,9 +41,9 @@ export async function descendsFrom({ source }: Dependencies, tip: string, from: 
   }
 }
 
-function createRewrittenFault({ source, store }: Dependencies, tip: string, accepted: string): Fault {
-  const before = store.value(SOURCE_KEY) as { readonly url?: unknown } | undefined;
-  const previousUrl = typeof before?.url === 'string' && before.url !== source.spec.url ? before.url : null;
+function createRewrittenFault({ source, state }: Dependencies, tip: string, accepted: string): Fault {
+  const before = state.source.lastSpec.get();
+  const previousUrl = before !== null && before.url !== source.spec.url ? before.url : null;
   return new Fault(
     'HISTORY_REWRITTEN',
     `${source.spec.ref} is at ${tip.slice(0, 12)}, which does not descend from ${accepted.slice(0, 12)}, the last accepted commit`,
@@ -66,7 +60,7 @@ export async function acceptRevision(
   tip: string,
   options: { readonly rewritten?: boolean } = {},
 ): Promise<void> {
-  const { source, store, trust } = deps;
+  const { source, state, trust } = deps;
   const ledger = trust?.ledger;
   const before = ledger?.acceptedTip() ?? null;
   if (options.rewritten !== true) {
@@ -79,7 +73,7 @@ export async function acceptRevision(
       `another process changed the accepted commit, which was ${before?.slice(0, 12) ?? 'none'}`,
     );
   await source.pin('accepted', tip);
-  store.putValue(acceptedKey(source.spec.name), tip);
-  store.putValue(SOURCE_KEY, source.spec);
+  state.source.acceptedCommits.put(source.spec.name, tip);
+  state.source.lastSpec.put(source.spec);
   await rememberOverlayIfSafe(deps);
 }

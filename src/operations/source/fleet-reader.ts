@@ -6,7 +6,7 @@ import type { Revision } from '../../core/state/revision.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ComposeQueries } from './compose-queries.ts';
 import { RequestReader } from './request-reader.ts';
-import { getRepositoryName, listDeployedStacks, readNameRecords, storeNameRecords } from './stack-names.ts';
+import { getRepositoryName, listDeployedStacks, storeNameRecords } from './stack-names.ts';
 
 /** The size limit for a declaration file. */
 export const MAX_SPEC_BYTES = 1024 * 1024;
@@ -45,7 +45,7 @@ export class FleetReader {
   }
 
   async #load(commit: string): Promise<FleetSnapshot> {
-    const { source, store, settings, hostFiles } = this.#deps;
+    const { source, state, settings, hostFiles } = this.#deps;
     const facts = await source.commit(commit);
     const listing = await source.list(commit);
     const reader = new RequestReader(this.#deps, hostFiles, this.#compose, listing);
@@ -55,8 +55,8 @@ export class FleetReader {
       repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
       hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
-      deployed: listDeployedStacks(store),
-      nameRecords: readNameRecords(store),
+      deployed: listDeployedStacks(this.#deps),
+      nameRecords: state.source.nameRecords.entries(),
     };
     const loading = load(input, this.#cache);
     let step = loading.next();
@@ -65,7 +65,7 @@ export class FleetReader {
       for (const request of step.value) texts.set(request, await reader.read(request));
       step = loading.next(texts);
     }
-    storeNameRecords(store, step.value);
+    storeNameRecords(state, step.value);
     const snapshot: FleetSnapshot = {
       revision: {
         source: source.spec.name,

@@ -3,17 +3,14 @@ import { Fault } from '../../core/fault.ts';
 import type { RevisionVerification } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { acceptedKey } from './accept-revision.ts';
 import type { FleetSnapshot } from './fleet-reader.ts';
-
-const signerKey = (source: string): string => `signer/${source}`;
 
 /** Returns the last commit that passed verification. */
 const readLastVerified = ({
-  store,
+  state,
   source,
-}: Dependencies): { readonly commit: string; readonly signer: string | null } | undefined =>
-  store.value(signerKey(source.spec.name)) as { commit: string; signer: string | null } | undefined;
+}: Dependencies): { readonly commit: string; readonly signer: string | null } | null =>
+  state.source.verifiedCommits.get(source.spec.name);
 
 /**
  * Returns NOT_VERIFIED, or null if the commit may be deployed. Verification starts from the stored accepted commit,
@@ -28,8 +25,8 @@ export async function checkRevisionSignatures(
   const { deps } = ctx;
   if (!deps.trust || deps.trust.deploy === 'none') return null;
   const { name } = deps.source.spec;
-  const accepted = deps.store.value(acceptedKey(name));
-  const isKnown = typeof accepted !== 'string' || before?.revision.commit === accepted;
+  const accepted = deps.state.source.acceptedCommits.get(name);
+  const isKnown = accepted === null || before?.revision.commit === accepted;
   const last = isKnown ? (before ?? null) : await ctx.reader.read(accepted);
   // The accepted commit may never have been verified, if verification was enabled after it was accepted.
   if (last?.revision.commit === snapshot.revision.commit && readLastVerified(deps)?.commit === snapshot.revision.commit)
@@ -37,7 +34,7 @@ export async function checkRevisionSignatures(
   const { verifyDeploy } = await import('../trust/verify-deploy.ts');
   try {
     const { signer } = await verifyDeploy(deps, snapshot, last);
-    deps.store.putValue(signerKey(name), { commit: snapshot.revision.commit, signer });
+    deps.state.source.verifiedCommits.put(name, { commit: snapshot.revision.commit, signer });
     return null;
   } catch (error) {
     if (error instanceof Fault && error.code === 'NOT_VERIFIED') return error;

@@ -5,7 +5,6 @@ import { parseRequestPath } from '../../core/trust/request/request-file.ts';
 import { verifyStatement } from '../../core/trust/statement.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { Store } from '../../ports/store.ts';
 import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readFileAtStatement, readStatementsUpToLimit } from './statement-index.ts';
@@ -15,11 +14,6 @@ const MAX_FILES = 20;
 const MAX_SEARCHED_STATEMENTS = 200;
 const MAX_REQUEST_BYTES = 1024 * 1024;
 const MAX_CACHED_DIGESTS = 20_000;
-/**
- * Caches file digests (null if absent) by statement and path. Objects are immutable, and each lookup lists a whole
- * tree.
- */
-const digestCaches = new WeakMap<Store, Map<string, string | null>>();
 
 /**
  * Maps each altered path to a description of its signed version. `entries` are the statements that match no current
@@ -50,8 +44,7 @@ export async function findAlteredRequests(
 }
 
 async function hashFileAtStatement(deps: Dependencies, object: SignedObject, path: string): Promise<string | null> {
-  const cache = digestCaches.get(deps.store) ?? new Map<string, string | null>();
-  digestCaches.set(deps.store, cache);
+  const cache = deps.state.statementFileDigests;
   const key = `${object.oid} ${path}`;
   const cached = cache.get(key);
   if (cached !== undefined) return cached;

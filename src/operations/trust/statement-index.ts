@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
 import type { SignedObject } from '../../ports/source.ts';
-import type { StatementEntry, StatementIndex } from '../../state/records/statement-index.ts';
+import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 
@@ -32,10 +32,9 @@ export interface StatementScan {
 }
 
 export async function scanStatements(deps: Dependencies, tip: string): Promise<StatementScan> {
-  const { source, store } = deps;
-  const key = `trust-words/${source.spec.name}`;
-  const stored = store.value(key) as StatementIndex | undefined;
-  const isFastForward = stored !== undefined && (await descendsFrom(deps, tip, stored.tip));
+  const { source, state } = deps;
+  const stored = state.source.statementIndexes.get(source.spec.name);
+  const isFastForward = stored !== null && (await descendsFrom(deps, tip, stored.tip));
   const tags = await scanTags(deps, stored?.tags ?? []);
   let { commits, isFull } = isFastForward ? stored : { commits: [] as readonly StatementEntry[], isFull: false };
   if (!isFastForward || stored.tip !== tip) {
@@ -55,7 +54,7 @@ export async function scanStatements(deps: Dependencies, tip: string): Promise<S
     commits = [...newEntries, ...commits];
   }
   if (!isFastForward || stored.tip !== tip || tags.entries !== stored.tags)
-    store.putValue(key, { tip, commits, tags: tags.entries, isFull } satisfies StatementIndex);
+    state.source.statementIndexes.put(source.spec.name, { tip, commits, tags: tags.entries, isFull });
   const overflow = isFull
     ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
     : null;

@@ -23,11 +23,11 @@ import { openStore, type StoreInput } from '../../../src/adapters/sqlite/store.t
 import type { Attempt, Hold } from '../../../src/core/state/applied.ts';
 import type { Condition } from '../../../src/core/status/condition.ts';
 import type { RunRecord } from '../../../src/core/status/event.ts';
-import type { JournalEntry, Store } from '../../../src/ports/store.ts';
+import type { JournalEntry, StateStore } from '../../../src/ports/store.ts';
 import { sampleApplied } from './sample.ts';
 
 let directory: string;
-let opened: Store[];
+let opened: StateStore[];
 
 beforeEach(() => {
   directory = join(mkdtempSync(join(tmpdir(), 'store-')), 'state');
@@ -38,7 +38,7 @@ afterEach(() => {
   rmSync(join(directory, '..'), { recursive: true });
 });
 
-function open(input: Partial<StoreInput> = {}): Store {
+function open(input: Partial<StoreInput> = {}): StateStore {
   const store = openStore({ directory, ...input });
   opened.push(store);
   return store;
@@ -137,7 +137,7 @@ describe('stored state', () => {
     expect(store.readJournal('x')).toEqual([]);
     store.deleteApplied('x');
     store.deleteHold('x', 'held', '');
-    store.deleteStack('x');
+    store.deleteStack('x', []);
   });
 
   it('is not affected by later changes to the caller’s object', () => {
@@ -169,7 +169,7 @@ describe('stored state', () => {
     store.putConditions('other', [condition]);
     store.putRun(run('1'));
     store.appendEvent({ atMs: 1, stack: 'shop', level: 'info', reason: 'Deployed', message: '', revision: 'r' });
-    store.deleteStack('shop');
+    store.deleteStack('shop', []);
     expect(store.applied('shop')).toBeNull();
     expect(store.attempt('shop')).toBeNull();
     expect(store.holds('shop')).toEqual([]);
@@ -200,7 +200,7 @@ describe('events and history', () => {
     const store = open();
     for (const stack of ['a', 'b', 'a', 'b']) store.appendEvent(event(stack));
     expect(store.appendEvent(event('a')).seq).toBe(5);
-    const seqs = (filter: Parameters<Store['events']>[0]) => store.events(filter).map((row) => row.seq);
+    const seqs = (filter: Parameters<StateStore['events']>[0]) => store.events(filter).map((row) => row.seq);
     expect(seqs({})).toEqual([1, 2, 3, 4, 5]);
     expect(seqs({ limit: 2 })).toEqual([4, 5]);
     expect(seqs({ stack: 'a', limit: 2 })).toEqual([3, 5]);
@@ -221,7 +221,7 @@ describe('events and history', () => {
     store.putRun(run('1', { outcome: 'running', endedAtMs: 0 }));
     store.putRun(run('2', { stack: 'other' }));
     store.putRun(run('1'));
-    const ids = (filter: Parameters<Store['runs']>[0]) => store.runs(filter).map((row) => row.id);
+    const ids = (filter: Parameters<StateStore['runs']>[0]) => store.runs(filter).map((row) => row.id);
     expect(ids({})).toEqual(['2', '1']);
     expect(ids({ stack: 'shop' })).toEqual(['1']);
     expect(ids({ outcome: 'running' })).toEqual([]);
@@ -300,7 +300,7 @@ describe('concurrent connections', () => {
     second.putHold('shop', hold);
     first.putHold('shop', { ...hold, service: 'web' });
     expect(second.holds('shop')).toHaveLength(2);
-    second.deleteStack('shop');
+    second.deleteStack('shop', []);
     expect(first.applied('shop')).toBeNull();
     expect(first.allApplied()).toEqual([]);
     expect(first.holds('shop')).toEqual([]);

@@ -69,7 +69,7 @@ describe('manual commands', () => {
       const { sim, run } = fleet();
       await sim.apply();
       // Make the project look as if this state directory had never deployed it.
-      sim.deps.store.deleteStack('shop');
+      sim.deps.state.clearStack('shop', 'reset');
       for (const { spec } of sim.world.containersOf('shop'))
         Object.assign(spec.labels, { 'com.docker.compose.project.working_dir': '/srv/shop' });
       expect((await run('plan')).out).toContain('error[PROJECT_CONFLICT]');

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { formatStatuses } from '../../../src/cli/views/status.ts';
-import { ReconcileTriggers } from '../../../src/state/reconcile-triggers.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { type TerminalOptions, windlass } from '../fake-terminal.ts';
 
@@ -285,9 +284,9 @@ describe('apply', () => {
   it('reconcile --wait fails at once on rewritten history', async () => {
     const { sim, run } = await fleet();
     sim.source.push({ 'stacks/shop/compose.yaml': web('windlass-test/web:1') }, []);
-    const { store, clock } = sim.deps;
+    const { store, state, clock } = sim.deps;
     store.putValue('controller', { owner: 'another', sinceMs: clock.nowMs() });
-    const nudges = new ReconcileTriggers(store);
+    const nudges = state.openReconcileTriggers();
     const fakeController = setInterval(() => {
       for (const nudge of nudges.listPending()) nudges.acknowledge(nudge, clock.nowMs());
     }, 5);

@@ -374,7 +374,7 @@ describe('a verification result', () => {
     const digests = members.map(({ archive }) => archive);
     const deps = sim.deps.archives!;
     const damaged = digests.map((digest) => ({ kind: 'manifest' as const, digest, what: 'damaged' as const }));
-    await markAffectedArchives(sim.deps.store, deps.store, 'f'.repeat(64), damaged, 1);
+    await markAffectedArchives(sim.deps.state, deps.store, 'f'.repeat(64), damaged, 1);
     expect((await archives.list()).filter((entry) => entry.damagedAtMs !== null)).toEqual([]);
   });
 });

@@ -168,7 +168,7 @@ describe('a backup into a repository', () => {
     };
     const log = ['stacks/blog/log', false];
     expect(await kept()).toEqual([[up, true], log]);
-    putGeneration(sim.deps.store, 'blog', { volumes: {}, folders: { [up]: `.generation-3/${up}` } });
+    putGeneration(sim.deps.state, 'blog', { volumes: {}, folders: { [up]: `.generation-3/${up}` } });
     archives.open({ archives: sim.deps.archives });
     expect(await kept()).toEqual([[`.generation-3/${up}`, true], log]);
     expect(repository.blobs.size).toBe(2);

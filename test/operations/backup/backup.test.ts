@@ -9,7 +9,6 @@ import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup, createBackupAction } from '../../../src/operations/backup/backup.ts';
 import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
-import { lastBackupKey } from '../../../src/operations/backup/backup-record.ts';
 import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { resumeInterruptedHooks } from '../../../src/operations/hooks/resume-interrupted.ts';
 import { buildRestoreOptions } from '../../../src/operations/requests/request-operation.ts';
@@ -254,7 +253,7 @@ describe('a backup', () => {
         outcome: 'failed',
         message: expect.stringMatching(/./),
       });
-      expect(sim.deps.store.value(lastBackupKey('shop'))).toBeUndefined();
+      expect(sim.deps.state.stack.lastBackups.get('shop')).toBeNull();
       // Blobs written before the failure are released for garbage collection.
       await sim.deps.archives!.store.collect();
       expect([...archives.files().keys()].filter((path) => path.startsWith('blobs/'))).toEqual([]);
@@ -336,7 +335,7 @@ describe('a mounted folder', () => {
     for (const path of [NAME, 'apps/shop/files/cfg']) archives.volumes.set(`${tree(sim)}/${place(path)}`, { a: path });
     if (generation !== null) {
       const folders = { [NAME]: place(NAME), 'apps/shop/files/cfg': place('apps/shop/files/cfg') };
-      putGeneration(sim.deps.store, 'shop', { volumes: {}, folders });
+      putGeneration(sim.deps.state, 'shop', { volumes: {}, folders });
       sim.crash();
       archives.open();
     }

@@ -178,7 +178,7 @@ describe('a file that only the service changed', () => {
 
   it.each<[string, () => unknown]>([
     ['an uninstall', () => sim.run(uninstall(sim.ctx, sim.deps.store.applied('shop')!, 'test', signal))],
-    ['the loss of the database', () => sim.deps.store.deleteStack('shop')],
+    ['the loss of the database', () => sim.deps.state.clearStack('shop', 'reset')],
     ['an upgrade from state without a list of writable files', () => sim.deps.store.deleteValue('writable/shop/files')],
   ])('survives %s', async (_title, act) => {
     write('acme.json');

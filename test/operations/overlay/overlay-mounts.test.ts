@@ -67,7 +67,7 @@ describe('an untracked mount source', () => {
     await converge();
     expect(await sources()).toEqual([inOverlay(path)]);
     expect(existsSync(inOverlay('data/.gitkeep'))).toBe(false);
-    expect(storedOverlay(sim.deps.store)).toBe(overlay);
+    expect(storedOverlay(sim.deps.state)).toBe(overlay);
   });
 
   it('may be a link, but not a dangling one', async () => {

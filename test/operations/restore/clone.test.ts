@@ -20,7 +20,7 @@ import {
 } from '../../../src/operations/requests/request-operation.ts';
 import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
 import { runClone } from '../../../src/operations/restore/clone/clone.ts';
-import { type CloneOptions, getCloneRecord } from '../../../src/operations/restore/clone/clone-record.ts';
+import type { CloneOptions } from '../../../src/operations/restore/clone/clone-record.ts';
 import { type CloneRequest, computeCloneDigest, planClone } from '../../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
@@ -125,7 +125,7 @@ const getSourceState = (world: RestoreWorld): string =>
 /** Lists the remaining quiesce and move records. */
 const listQuiesceKeys = (world: RestoreWorld): readonly string[] =>
   ['quiesced/', 'moving/'].flatMap((prefix) => [...world.sim.deps.store.values(prefix).keys()]);
-const listPhases = (world: RestoreWorld) => getCloneRecord(world.sim.deps, 'q1')?.phases;
+const listPhases = (world: RestoreWorld) => world.sim.deps.state.request.clones.get('q1')?.phases;
 
 describe('a clone', () => {
   it('from an archive runs alongside the original with its own secrets', async () => {
@@ -451,7 +451,7 @@ describe('a move', () => {
     const { reader } = world.ctx;
     const read = reader.read.bind(reader);
     reader.read = async (commit) => {
-      if (commit === tip && getCloneRecord(world.sim.deps, 'q1')?.switchedAtMs !== undefined)
+      if (commit === tip && world.sim.deps.state.request.clones.get('q1')?.switchedAtMs !== undefined)
         throw new Fault('GIT_OBJECT_MISSING', 'a tree is not there');
       return read(commit);
     };
@@ -644,7 +644,7 @@ volumes: { include: [dump] }
         code: 'ENGINE_UNREACHABLE',
       });
       expect([getSourceState(world), listQuiesceKeys(world).length, backups.length]).toEqual(['exited', 2, 1]);
-      expect(getCloneRecord(world.sim.deps, 'q1')?.archive).toBe(isRecorded ? backups[0] : null);
+      expect(world.sim.deps.state.request.clones.get('q1')?.archive).toBe(isRecorded ? backups[0] : null);
       await world.sim.clock.advance(1_000);
       world.sim.world.start('shop-web-1');
       world.sim.world.container('shop-web-1').state = state;

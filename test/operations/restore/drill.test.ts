@@ -6,13 +6,11 @@ import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
-import { getLastDrillTime } from '../../../src/operations/archive/verification-records.ts';
 import {
   abandonInterruptedDrills,
   cleanUpInterruptedDrills,
   drill,
 } from '../../../src/operations/restore/drill/drill.ts';
-import { getLastDrill, listActiveDrills } from '../../../src/operations/restore/drill/drill-record.ts';
 import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
@@ -97,7 +95,10 @@ describe('a drill', () => {
         during.push(spec.name, world.readMount(spec.name, '/data'));
         expect([id, spec.ports ?? []]).toEqual([id, []]);
       }
-      expect(listActiveDrills(world.sim.deps.store)[0]?.archives).toEqual([archiveIds['pg'], archiveIds['api']]);
+      expect(world.sim.deps.state.archive.activeDrills.list()[0]?.archives).toEqual([
+        archiveIds['pg'],
+        archiveIds['api'],
+      ]);
     });
     expect(during.sort()).toEqual(['api-drill-api-1', 'old api', 'old pg', 'pg-drill-pg-1'].sort());
     expect(done).toMatchObject({ archive: archiveIds['api'], outcome: 'verified' });
@@ -105,8 +106,8 @@ describe('a drill', () => {
     const [last] = world.sim.deps.store.runs({ stack: 'api', limit: 1 });
     expect(last).toMatchObject({ operation: 'drill', outcome: 'succeeded', hooks: [{ phase: 'test' }] });
     // Only the tested stack's archive counts as verified.
-    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBe(done.atMs);
-    expect(getLastDrillTime(world.sim.deps, archiveIds['pg']!)).toBeNull();
+    expect(world.sim.deps.state.archive.drilledAtMs.get(archiveIds['api']!)).toBe(done.atMs);
+    expect(world.sim.deps.state.archive.drilledAtMs.get(archiveIds['pg']!)).toBeNull();
     expect(getDrillStatus(world.ctx, 'api')?.verified).toEqual({ archive: archiveIds['api'], atMs: done.atMs });
   });
 
@@ -119,12 +120,12 @@ describe('a drill', () => {
     const fault = await faultOf(run(world));
     expect(fault.code).toBe('HOOK_FAILED');
     expect(captureState(world)).toEqual(before);
-    expect(getLastDrill(world.sim.deps.store, 'api')).toMatchObject({
+    expect(world.sim.deps.state.stack.lastDrills.get('api')).toMatchObject({
       archive: archiveIds['api'],
       outcome: 'failed',
       code: 'HOOK_FAILED',
     });
-    expect(getLastDrillTime(world.sim.deps, archiveIds['api']!)).toBeNull();
+    expect(world.sim.deps.state.archive.drilledAtMs.get(archiveIds['api']!)).toBeNull();
     const { events } = { events: world.sim.deps.store.events({ stack: 'api' }) };
     expect(events.at(-1)).toMatchObject({ level: 'error', reason: 'DrillFailed' });
   });
@@ -238,7 +239,7 @@ describe('an interrupted drill', () => {
     });
     expect((await faultOf(world.sim.run(work))).code).toBe('CANCELLED');
     expect(captureState(world)).toEqual(before);
-    expect(getLastDrill(world.sim.deps.store, 'api')).toBeNull();
+    expect(world.sim.deps.state.stack.lastDrills.get('api')).toBeNull();
   });
 });
 

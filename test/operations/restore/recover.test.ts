@@ -22,8 +22,8 @@ import {
   planRecover,
   type RecoverRequest,
 } from '../../../src/operations/restore/recover/plan-recover.ts';
-import { getRecoverRecord, recover } from '../../../src/operations/restore/recover/recover.ts';
-import { getRestoreRecord, listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { recover } from '../../../src/operations/restore/recover/recover.ts';
+import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import type { RecoverPlan } from '../../../src/state/records/recover.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -99,7 +99,10 @@ const environmentOf = async (world: RestoreWorld, stack: string): Promise<Record
 };
 const statesOf = (world: RestoreWorld) =>
   Object.fromEntries(
-    Object.entries(getRecoverRecord(world.sim.deps, 'q1')?.outcomes ?? {}).map(([name, { state }]) => [name, state]),
+    Object.entries(world.sim.deps.state.request.recoveries.get('q1')?.outcomes ?? {}).map(([name, { state }]) => [
+      name,
+      state,
+    ]),
   );
 const listHoldReasons = (world: RestoreWorld, stack: string) =>
   world.sim.deps.store.holds(stack).map((hold) => hold.reason);
@@ -142,7 +145,7 @@ describe('a recovery', () => {
     for (const stack of STACKS) {
       expect(world.readMount(container(stack), '/data')).toBe(`old ${stack}`);
       expect((await environmentOf(world, stack))['SECRET']).toBe(old[stack]);
-      expect(getRestoreRecord(world.sim.deps, `q1-${stack}`)?.phase).toBe('done');
+      expect(world.sim.deps.state.request.restores.get(`q1-${stack}`)?.phase).toBe('done');
       expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
     }
     expect(await environmentOf(world, 'api')).toMatchObject({ HOST: 'pg', PASSWORD: old['pg'] });
@@ -414,7 +417,10 @@ describe('a partly failed recovery', () => {
     const [pre = 0, post = 0] = findCalls('oneShots.start');
     expect(findCalls('oneShots.start')).toHaveLength(2);
     expect(findCalls('payloads.write').every((index) => index > pre && index < post)).toBe(true);
-    expect(getRecoverRecord(world.sim.deps, 'q1')?.outcomes['mail']?.phases).toEqual(['pre_recover', 'post_recover']);
+    expect(world.sim.deps.state.request.recoveries.get('q1')?.outcomes['mail']?.phases).toEqual([
+      'pre_recover',
+      'post_recover',
+    ]);
 
     const failingJob = files['apps/pg/say.job.yaml'].replace('echo hi', '"echo no; exit 3"');
     const other = await deployShop(
@@ -424,7 +430,7 @@ describe('a partly failed recovery', () => {
     const both = await planned(other.world, { archive: other.archive, stacks: ['mail', 'pg'] });
     const fault = await faultOf(run(other.world, both));
     expect(fault.message).toMatch(/mail: failed .*; pg: done/);
-    expect(getRestoreRecord(other.world.sim.deps, 'q1-mail')).toBeNull();
+    expect(other.world.sim.deps.state.request.restores.get('q1-mail')).toBeNull();
     expect(other.world.readMount('mail-pg-1', '/data')).toBe('new mail');
     expect(listHoldReasons(other.world, 'mail')).toEqual([]);
   });
@@ -438,7 +444,7 @@ describe('a partly failed recovery', () => {
     });
     await world.sim.apply();
     expect((await faultOf(run(world, plan))).code).toBe('PLAN_STALE');
-    expect(getRecoverRecord(world.sim.deps, 'q1')).toBeNull();
+    expect(world.sim.deps.state.request.recoveries.get('q1')).toBeNull();
   });
 });
 
@@ -458,8 +464,8 @@ describe('an interrupted recovery', () => {
     expect(listHoldReasons(world, 'site')).toEqual([expect.stringContaining('q1')]);
     await run(world, plan);
     expect(Object.values(statesOf(world))).toEqual(['done', 'done', 'done', 'done']);
-    expect(getRestoreRecord(world.sim.deps, 'q1-api')?.phase).toBe('failed');
-    expect(getRestoreRecord(world.sim.deps, 'q1-api-2')?.phase).toBe('done');
+    expect(world.sim.deps.state.request.restores.get('q1-api')?.phase).toBe('failed');
+    expect(world.sim.deps.state.request.restores.get('q1-api-2')?.phase).toBe('done');
   });
 
   const TWO = ['pg', 'api'];

@@ -17,10 +17,10 @@ import { buildRestoreOptions } from '../../../src/operations/requests/request-op
 import { checkRestoreSpace } from '../../../src/operations/restore/plan/free-space.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
-import { getRestoreRecord, listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
-import { getGeneration, listRetainedData, putRetainedData } from '../../../src/state/data-generations.ts';
+import { putRetainedData } from '../../../src/state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../src/state/records/restore-plan.ts';
 import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 
@@ -106,7 +106,7 @@ function expectUnchanged(world: RestoreWorld): void {
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
   expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
-  expect(getGeneration(world.sim.deps.store, 'shop')).toBeNull();
+  expect(world.sim.deps.state.stack.generations.get('shop')).toBeNull();
 }
 
 describe('a fleet secret in a restore', () => {
@@ -127,7 +127,7 @@ describe('a fleet secret in a restore', () => {
     return { world, archive };
   }
   const secretsOf = (world: RestoreWorld) => Object.fromEntries(world.secrets);
-  const itemOf = (world: RestoreWorld) => getRestoreRecord(world.sim.deps, 'r1')?.items['secret TOKEN'];
+  const itemOf = (world: RestoreWorld) => world.sim.deps.state.request.restores.get('r1')?.items['secret TOKEN'];
 
   it.each<[string, Record<string, string>, Record<string, string>]>([
     ['stays shared if it is unchanged', { 'fleet TOKEN': 'old' }, { 'fleet TOKEN': 'old' }],
@@ -384,10 +384,10 @@ describe('a restore in place', () => {
     expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
     expect(world.sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
     expect(world.safety).toEqual(['shop']);
-    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toEqual(
+    expect(world.sim.deps.state.volume.retained.list().map((retained) => retained.name)).toEqual(
       ['shop_data', join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf')].sort(),
     );
-    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({ phase: 'done', vaultBefore: null });
+    expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({ phase: 'done', vaultBefore: null });
     // The hold lasts until the stack's declaration changes.
     const holds = world.sim.deps.store.holds('shop');
     const declared = async () =>
@@ -432,7 +432,7 @@ describe('a restore in place', () => {
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
     await world.sim.run(removeExpiredData(world.ctx, never));
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data_g2']);
-    expect(listRetainedData(world.sim.deps.store)).toEqual([]);
+    expect(world.sim.deps.state.volume.retained.list()).toEqual([]);
     expect(pins()).toEqual(['the stack shop is restored from it']);
   });
 
@@ -449,12 +449,12 @@ describe('a restore in place', () => {
     expect(existsSync(live)).toBe(true);
     await run(world, await planned(world, { archive, safety: 'none' }), 'r2');
     expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
-    expect(Object.values(getGeneration(world.sim.deps.store, 'shop')!.folders)).toEqual([
+    expect(Object.values(world.sim.deps.state.stack.generations.get('shop')!.folders)).toEqual([
       '.generation-2/stacks/shop/conf',
     ]);
     // The replaced folder is retained like a volume.
     expect(existsSync(live)).toBe(true);
-    expect(listRetainedData(world.sim.deps.store).map((retained) => retained.name)).toContain(live);
+    expect(world.sim.deps.state.volume.retained.list().map((retained) => retained.name)).toContain(live);
   });
 
   it('spares an unlisted generation folder, and an old folder with a live mount inside', async () => {
@@ -490,7 +490,7 @@ describe('a restore in place', () => {
 
   it('has its record deleted after 90 days, unless it is unfinished or has retained data', async () => {
     const { world } = await deployShop();
-    const { store } = world.sim.deps;
+    const { store, state } = world.sim.deps;
     const nowMs = world.sim.clock.nowMs();
     for (const [id, endedAtMs] of [
       ['old', nowMs],
@@ -498,7 +498,7 @@ describe('a restore in place', () => {
       ['needed', nowMs],
     ] as const)
       store.putValue(`restore/${id}`, { id, endedAtMs, startedAtMs: 1, plan: { target: 'shop' } });
-    putRetainedData(store, {
+    putRetainedData(state, {
       kind: 'volume',
       name: 'v',
       stack: 'shop',
@@ -516,11 +516,11 @@ describe('a restore in place', () => {
   it('never removes live data, even if it is listed as expired', async () => {
     const { world, archive } = await deployShop();
     await run(world, await planned(world, { archive }));
-    const { store } = world.sim.deps;
+    const { store, state } = world.sim.deps;
     const listed = { stack: 'shop', restore: 'r0', sinceMs: 0, untilMs: 1 } as const;
-    for (const name of ['shop_data_g1', 'shop_cache']) putRetainedData(store, { kind: 'volume', name, ...listed });
+    for (const name of ['shop_data_g1', 'shop_cache']) putRetainedData(state, { kind: 'volume', name, ...listed });
     const folder = join(world.sim.dir, 'stacks/shop/tree/.generation-1/stacks/shop/conf');
-    putRetainedData(store, { kind: 'folder', name: folder, ...listed });
+    putRetainedData(state, { kind: 'folder', name: folder, ...listed });
     for (const container of world.sim.world.containersOf('shop')) world.sim.world.remove(container.name);
     expect(await world.sim.run(removeExpiredData(world.ctx, never))).toEqual([]);
     expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1']);
@@ -537,11 +537,11 @@ describe('a restore in place', () => {
     world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
     expect((await faultOf(run(world, plan))).message).toBe('no');
     expectUnchanged(world);
-    expect(getRestoreRecord(world.sim.deps, 'r1')).toMatchObject({
+    expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({
       phase: 'failed',
       fault: { code: 'COMPOSE_FAILED' },
     });
-    expect(getRestoreRecord(world.sim.deps, 'r1')?.items).toMatchObject({
+    expect(world.sim.deps.state.request.restores.get('r1')?.items).toMatchObject({
       shop: expect.stringContaining('rolled back'),
       'volume shop_data_g1': expect.stringContaining('removed'),
     });
@@ -601,7 +601,7 @@ describe('a restore to another name', () => {
     const portsOf = (stack: string) => world.sim.world.container(`${stack}-web-1`).spec.ports;
     await run(world, await planned(world, { archive, stack: 'shop2' }), 'r2');
     expect(portsOf('shop2')).toMatchObject([{ hostIp: '127.0.0.1', published: 8081, target: 80 }]);
-    expect(getRestoreRecord(world.sim.deps, 'r2')?.items['beside its archive']).toMatch(/none differs/);
+    expect(world.sim.deps.state.request.restores.get('r2')?.items['beside its archive']).toMatch(/none differs/);
     await run(
       world,
       await planned(world, { archive, stack: 'shop2', target: 'shop3', ports: { web: ['8082'] } }),
@@ -925,7 +925,7 @@ describe('a crash', async () => {
           await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch((error) => {
             throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
           });
-        const record = getRestoreRecord(world.sim.deps, 'r1');
+        const record = world.sim.deps.state.request.restores.get('r1');
         try {
           if (record) {
             expect(record.phase).toBe('done');
@@ -962,7 +962,7 @@ describe('a crash', async () => {
       world.restart();
       for (const { id } of listUnfinishedRestores(world.sim.deps))
         await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch(() => {});
-      const record = getRestoreRecord(world.sim.deps, 'r1');
+      const record = world.sim.deps.state.request.restores.get('r1');
       try {
         // If the crash came before the failure was recorded, the resumed restore continues.
         if (record?.phase === 'done') expectRestored(world);

@@ -925,7 +925,7 @@ describe('after a crash', () => {
     });
     await expect(fleet.poll()).rejects.toThrow('killed');
     Object.assign(ledger, { claim });
-    fleet.ctx.deps.store.deleteValue('request-intent/one');
+    fleet.ctx.deps.state.request.intents.delete('one');
     expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
     expect(await fleet.poll()).toEqual({ one: 'indeterminate interrupted' });
     expect(fleet.removed).toEqual([]);
@@ -1094,8 +1094,8 @@ describe('a state directory that cannot be written', () => {
     };
   const onStore =
     (name: 'putValue' | 'putRun' | 'deleteValue', when: (payload: string) => boolean): InjectFault =>
-    ({ ctx }) => {
-      const { store } = ctx.deps;
+    ({ sim }) => {
+      const { store } = sim.deps;
       const real = store[name].bind(store) as (...args: unknown[]) => unknown;
       let hasFailed = false;
       const put = (...args: unknown[]) => {
@@ -1144,7 +1144,7 @@ describe('a state directory that cannot be written', () => {
     fleet.commit({ [path]: text }, fleet.message('request', two), 'anna');
     const three = fleet.request('three', 'anna', '[shop_more]');
     for (const subject of [one, two, three]) for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
-    const { deps } = fleet.ctx;
+    const { deps } = fleet.sim;
     const real = deps.store.deleteValue.bind(deps.store);
     const stuck = vi.spyOn(deps.store, 'deleteValue').mockImplementation((key) => {
       if (key === 'orphaned/shop_data') full();
@@ -1310,7 +1310,7 @@ describe('the accepted tip', () => {
     const good = fleet.commit({ 'a.txt': '1' });
     await fleet.poll();
     const { deps } = fleet.ctx;
-    deps.store.deleteValue('accepted/main');
+    deps.state.source.acceptedCommits.delete('main');
     fleet.git('reset', '-q', '--hard', `${good}~1`);
     const evil = fleet.commit({ 'a.txt': '2' });
     await deps.source.fetch();
@@ -1330,7 +1330,7 @@ describe('the accepted tip', () => {
     await deps.source.fetch();
     const late = { ...deps, trust: { ...deps.trust!, ledger: { ...ledger, acceptTip: () => false } } };
     await expect(acceptRevision(late, tip)).rejects.toMatchObject({ code: 'PLAN_STALE' });
-    expect([ledger.acceptedTip(), deps.store.value('accepted/main')]).toEqual([first, first]);
+    expect([ledger.acceptedTip(), deps.state.source.acceptedCommits.get('main')]).toEqual([first, first]);
   });
 });
 
@@ -1873,7 +1873,7 @@ describe('a deploy that needs signatures', () => {
     await expect(previewPrune(cliCtx)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     await expect(recordRollback(cliCtx, 'shop', undefined)).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
     await expect(acceptTip(cliCtx, { tip: evil })).rejects.toMatchObject({ code: 'NOT_VERIFIED' });
-    expect([...deps.store.values('refused/').keys()]).toEqual([]);
+    expect(deps.state.stack.rollbacks.list()).toEqual([]);
     fleet.git('reset', '-q', '--hard', good);
     fleet.commit({ 'a.txt': '1' }, 'change', 'anna');
     await deps.source.fetch();

@@ -2,6 +2,7 @@
 
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
+import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, countFlag } from '../../command.ts';
@@ -48,7 +49,7 @@ export const command: Command = {
 function formatRequestPlans(runs: readonly RunRecord[]): string {
   const lines: string[] = [];
   for (const { startedAtMs, operation, trigger, changes } of runs)
-    if (trigger.startsWith('request ') && changes.length > 0) {
+    if (parseRequestTrigger(trigger) !== null && changes.length > 0) {
       lines.push('', `${new Date(startedAtMs).toISOString().slice(0, 19)} ${operation} by ${trigger}`);
       lines.push(...changes.map((line) => `  ${oneLine(line)}`));
     }

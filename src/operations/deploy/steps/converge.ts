@@ -6,7 +6,6 @@ import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { editedKey, reloadedKey } from '../../reconcile/evaluator.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 /**
@@ -56,7 +55,7 @@ function warnAboutDetachedVolumes(
 }
 
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
-  const { store } = run.deps;
+  const { store, state } = run.deps;
   return {
     name: 'converge',
     title: 'converge',
@@ -90,9 +89,9 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
           await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
-          store.deleteValue(editedKey(payload.stack));
+          state.stack.editedFiles.delete(payload.stack);
           const reloaded = listReloadMounts(evaluated.resolved.desired);
-          if (reloaded) store.putValue(reloadedKey(payload.stack), reloaded);
+          if (reloaded) state.stack.reloadedMounts.put(payload.stack, reloaded);
         }
         const attempt = store.attempt(payload.stack);
         if (attempt) store.putAttempt({ ...attempt, converged: true });

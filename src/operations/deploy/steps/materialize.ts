@@ -3,21 +3,20 @@
 import { join } from 'node:path';
 import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
 import type { Step } from '../../../engine/step.ts';
-import type { Store } from '../../../ports/store.ts';
-import { addGenerationCopies, getGeneration } from '../../../state/data-generations.ts';
+import { addGenerationCopies } from '../../../state/data-generations.ts';
+import type { State } from '../../../state/state.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { editedKey } from '../../reconcile/evaluator.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
-  const { files, store } = run.deps;
+  const { files } = run.deps;
   return {
     name: 'materialize',
     title: 'write project files',
@@ -29,7 +28,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await files.exists(evaluated.resolved.desired.projectDir);
-      const isRecorded = areFilesWritten(store, evaluated.stack) && areWritableFilesRecorded(run.deps, evaluated);
+      const isRecorded = areFilesWritten(run.deps, evaluated.stack) && areWritableFilesRecorded(run.deps, evaluated);
       const isOverlayWritten = openOverlayRoot(run.deps, evaluated.name)?.isWritten(evaluated) ?? true;
       const isDecrypted = await isPlaintextCurrent(run.deps, evaluated.resolved.desired);
       return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
@@ -45,34 +44,32 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
   };
 }
 
-const foundKey = (stack: string): string => `found/${stack}`;
-
 /**
  * Records which of the revision's files already exist although Windlass did not write them. If a service's file is
  * identical to git's, the write record cannot tell them apart later, and reverting a failed deploy would delete it.
  */
 async function recordPreexistingFiles(
-  { deps: { files, store, settings } }: Pick<DeployRun, 'deps'>,
+  { deps: { files, store, state, settings } }: Pick<DeployRun, 'deps'>,
   evaluated: EvaluatedStack,
 ): Promise<void> {
   const { name, stack } = evaluated;
   // A failed first deploy is not reverted.
-  if (!store.applied(name)) return store.deleteValue(foundKey(name));
+  if (!store.applied(name)) return state.stack.preexistingFiles.delete(name);
   const directory = getTreeDir(settings.stateDir, name);
   const written = store.written(name);
-  const before = readPreexistingFiles(store, name);
+  const before = readPreexistingFiles(state, name);
   const found: string[] = [];
-  for (const { path } of addGenerationCopies(stack.files, getGeneration(store, name))) {
+  for (const { path } of addGenerationCopies(stack.files, state.stack.generations.get(name))) {
     const isNew = parseLine(written[path] ?? '').facts === '';
     // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
     // as written.
     if (isNew ? await files.exists(join(directory, path)).catch(() => true) : before.has(path)) found.push(path);
   }
-  if (found.length > 0 || before.size > 0) store.putValue(foundKey(name), found);
+  if (found.length > 0 || before.size > 0) state.stack.preexistingFiles.put(name, found);
 }
 
-const readPreexistingFiles = (store: Store, stack: string): ReadonlySet<string> =>
-  new Set((store.value(foundKey(stack)) as readonly string[] | undefined) ?? []);
+const readPreexistingFiles = (state: State, stack: string): ReadonlySet<string> =>
+  new Set(state.stack.preexistingFiles.get(stack) ?? []);
 
 /**
  * Replaces a failed revision's files with the applied revision's, and keeps files that existed before. A file that the
@@ -82,15 +79,15 @@ export async function rewriteAppliedFiles(
   run: Pick<DeployRun, 'deps' | 'ctx'>,
   evaluated: EvaluatedStack,
 ): Promise<readonly string[]> {
-  const { store } = run.deps;
+  const { store, state } = run.deps;
   const { name, stack } = evaluated;
-  const wanted = new Set(addGenerationCopies(stack.files, getGeneration(store, name)).map(({ path }) => path));
-  const found = readPreexistingFiles(store, name);
+  const wanted = new Set(addGenerationCopies(stack.files, state.stack.generations.get(name)).map(({ path }) => path));
+  const found = readPreexistingFiles(state, name);
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
   const conflicts: string[] = [];
   await writeFiles(run, evaluated, undefined, (_path, detail) => conflicts.push(detail));
-  store.deleteValue(foundKey(name));
+  state.stack.preexistingFiles.delete(name);
   return conflicts;
 }
 
@@ -100,11 +97,11 @@ async function writeFiles(
   signal?: AbortSignal,
   onConflict?: (path: string, detail: string) => void,
 ): Promise<void> {
-  const { files, store, settings, source } = deps;
+  const { files, store, state, settings, source } = deps;
   const { name } = evaluated;
   // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
   const edits = await ctx.evaluator.listEditedFiles(evaluated);
-  if (edits.length > 0) store.putValue(editedKey(name), edits);
+  if (edits.length > 0) state.stack.editedFiles.put(name, edits);
   const input = await describeFiles(deps, evaluated);
   const writable = await listWritablePaths(evaluated, input.directory, signal);
   store.putWritten(name, recordIntent(input.before, input.files));

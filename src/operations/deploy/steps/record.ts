@@ -6,7 +6,6 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
-import { clearInstalling } from '../../lifecycle/inventory.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
@@ -33,7 +32,7 @@ export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, ro
 }
 
 export function record(run: DeployRun): Step<DeployTarget> {
-  const { store, source } = run.deps;
+  const { store, state, source } = run.deps;
   return {
     name: 'record',
     title: 'record the deployment',
@@ -50,13 +49,13 @@ export function record(run: DeployRun): Step<DeployTarget> {
       await source.pin(`stack-${payload.stack}`, evaluated.snapshot.revision.commit);
       if (before && before.desired.digest !== evaluated.resolved.desired.digest) {
         await source.pin(`stack-${payload.stack}-previous`, before.revision);
-        store.putValue(`previous/${payload.stack}`, { revision: before.revision, digest: before.desired.digest });
+        state.stack.previous.put(payload.stack, { revision: before.revision, digest: before.desired.digest });
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
       await recordWritableFiles(run.deps, evaluated, { deployed: true });
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       store.deleteAttempt(payload.stack);
-      clearInstalling(store, payload.stack);
+      state.stack.installing.delete(payload.stack);
     },
     verify: () => {},
   };

@@ -9,7 +9,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
-import { type CloneOptions, cloneKey, getCloneRecord } from './clone-record.ts';
+import type { CloneOptions } from './clone-record.ts';
 import { moveStack } from './move.ts';
 import { findNameConflict } from './plan-clone.ts';
 
@@ -18,10 +18,10 @@ import { findNameConflict } from './plan-clone.ts';
  * ready, it is removed, the source returns to its previous state, and the error is thrown.
  */
 export async function runClone(ctx: OperationContext, plan: ClonePlan, options: CloneOptions): Promise<string> {
-  const { store, clock } = ctx.deps;
+  const { state, clock } = ctx.deps;
   const { id } = options;
   const { stack, target, operation } = plan;
-  let record: CloneRecord = getCloneRecord(ctx.deps, id) ?? {
+  let record: CloneRecord = ctx.deps.state.request.clones.get(id) ?? {
     id,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
@@ -32,7 +32,7 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
   };
   const save = (change: Partial<CloneRecord>): void => {
     record = { ...record, ...change };
-    store.putValue(cloneKey(id), record);
+    state.request.clones.put(id, record);
   };
   save({});
   if (record.endedAtMs === 0) {

@@ -1,6 +1,7 @@
 // Moves a stack: stops the source, restores the target, then uninstalls the source. A failure restarts the source.
 import { asFault, Fault } from '../../../core/fault.ts';
 import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
+import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
@@ -177,7 +178,7 @@ async function retireSource(
   const applied = store.applied(stack);
   if (applied) {
     store.putHold(stack, hold);
-    await uninstallSource(ctx, applied, `request ${id}`, signal);
+    await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
   }
   if (help === '') store.deleteHold(stack, 'held', '');
   // The uninstall deleted the stack's state, including the hold.

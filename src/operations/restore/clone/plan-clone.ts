@@ -7,7 +7,6 @@ import type { Applied } from '../../../core/state/applied.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
-import { getSyntheticCommit } from '../../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
@@ -41,7 +40,7 @@ export async function planClone(
   signal: AbortSignal,
 ): Promise<ClonePlanResult> {
   const { deps } = ctx;
-  const { store } = deps;
+  const { store, state } = deps;
   const { payloads } = requireArchiveTools(deps);
   const wait = (why: string): ClonePlanResult => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
@@ -84,7 +83,8 @@ export async function planClone(
         );
   }
   // A move keeps the source's current ports, even if the requested archive is older.
-  const currentPorts = operation === 'move' && applied ? getSyntheticCommit(store, applied.revision)?.ports : undefined;
+  const currentPorts =
+    operation === 'move' && applied ? state.archive.syntheticCommits.get(applied.revision)?.ports : undefined;
   const ports = currentPorts || request.ports ? mergePortOverrides(currentPorts, request.ports) : undefined;
   const overrides = {
     ...(vars ? { vars } : {}),

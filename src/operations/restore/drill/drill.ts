@@ -2,12 +2,12 @@
 // up.
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
-import type { Store } from '../../../ports/store.ts';
-import { putGeneration } from '../../../state/data-generations.ts';
+import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
 import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import type { ActiveDrillRecord, LastDrill } from '../../../state/records/drill.ts';
+import type { State } from '../../../state/state.ts';
 import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { clearVerification } from '../../archive/verification-records.ts';
@@ -22,15 +22,13 @@ import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
-import { DRILL_RESTORE_PREFIX, restoreKey, restorePin } from '../restore-record.ts';
-import { drilledKey, drillKey, lastDrillKey, lastVerifiedKey, listActiveDrills } from './drill-record.ts';
+import { DRILL_RESTORE_PREFIX } from '../restore-record.ts';
 import { createDrillVault } from './drill-vault.ts';
 
 /** All drills share one lease, so only one runs at a time. */
 const DRILL_LEASE = '@drill';
 const SUFFIX = '-drill';
 export const toDrillName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
-const pinKey = (archive: string): string => `archive-pin/${archive}`;
 
 export interface DrillOptions {
   readonly signal: AbortSignal;
@@ -97,18 +95,18 @@ function recordResult(
   result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
   finishRun: (outcome: RunRecord['outcome'], message: string) => void,
 ): LastDrill {
-  const { store, clock } = deps;
+  const { state, clock } = deps;
   const { stack, startedAtMs } = run;
   const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
   const isVerified = result.outcome === 'verified';
-  store.putValue(lastDrillKey(stack), last);
+  state.stack.lastDrills.put(stack, last);
   if (isVerified) {
-    store.putValue(drilledKey(result.archive), last.atMs);
-    store.putValue(lastVerifiedKey(stack), { archive: result.archive, atMs: last.atMs });
+    state.archive.drilledAtMs.put(result.archive, last.atMs);
+    state.stack.lastPassedDrills.put(stack, { archive: result.archive, atMs: last.atMs });
   }
   // Damage invalidates the archive's earlier verification results.
   else if (/^(?:ARCHIVE|PAYLOAD)_(?:DAMAGED|MISSING|CORRUPT|INVALID|HOSTILE)$/.test(result.code))
-    clearVerification(store, result.archive);
+    clearVerification(state, result.archive);
   const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
   publishEvent(deps, {
     stack,
@@ -131,7 +129,7 @@ async function restoreAndTest(
   hooks: HookRecord[],
 ): Promise<string> {
   const { deps } = ctx;
-  const { store, clock } = deps;
+  const { store, state, clock } = deps;
   const order = await listDrillMembers(deps, stack, onArchive);
   const members = order.map((member) => ({ ...member, scratch: toDrillName(member.stack) }));
   await assertNamesFree(ctx, members);
@@ -142,12 +140,10 @@ async function restoreAndTest(
     startedAtMs: clock.nowMs(),
     archives: members.map((member) => member.archive),
     names,
-    pinsBefore: Object.fromEntries(
-      members.map(({ archive }) => [archive, (store.value(pinKey(archive)) as string | undefined) ?? null]),
-    ),
+    pinsBefore: Object.fromEntries(members.map(({ archive }) => [archive, state.archive.pins.get(archive)])),
   };
   // Store the record before creating anything, so that cleanup also works after a crash.
-  store.putValue(drillKey(id), record);
+  state.archive.activeDrills.put(id, record);
   const isolatedCtx = createIsolatedContext(ctx);
   for (const [index, { stack: original, archive, scratch, providers }] of members.entries()) {
     signal.throwIfAborted();
@@ -269,12 +265,13 @@ function createIsolatedContext({ deps }: OperationContext): OperationContext {
  * work. It does nothing while a drill is running.
  */
 export function abandonInterruptedDrills(deps: Dependencies): void {
-  const { store } = deps;
-  const held = listActiveDrills(store).length === 0 ? null : tryAcquireLease(deps);
+  const { state } = deps;
+  const held = state.archive.activeDrills.list().length === 0 ? null : tryAcquireLease(deps);
   if (held === null) return;
   try {
     runUnderLeases(held.leases, () => {
-      for (const { names } of listActiveDrills(store)) for (const name of names) store.deleteStack(name);
+      for (const { names } of state.archive.activeDrills.list())
+        for (const name of names) state.clearStack(name, 'reset');
     });
   } finally {
     held.release();
@@ -292,7 +289,7 @@ function tryAcquireLease(deps: Dependencies): HeldLeases | null {
 
 /** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  if (listActiveDrills(ctx.deps.store).length === 0) return [];
+  if (ctx.deps.state.archive.activeDrills.list().length === 0) return [];
   try {
     return await withLeases(ctx.deps, [DRILL_LEASE], { signal, exclusive: true }, (signal) =>
       cleanUpDrills(ctx, signal),
@@ -305,19 +302,19 @@ export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: Ab
 
 /** The caller must hold the drill lease. Each record is deleted last, so the cleanup can be repeated. */
 async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  const { store } = ctx.deps;
+  const { state } = ctx.deps;
   const cleaned: string[] = [];
-  for (const record of listActiveDrills(store)) {
+  for (const record of state.archive.activeDrills.list()) {
     // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
     // volumes of another project.
     const names = [...record.names].reverse();
     for (const name of names) {
-      store.deleteStack(name);
+      state.clearStack(name, 'reset');
       await ctx.deps.engine.down(name, signal);
     }
     for (const name of names) await removeScratchStack(ctx, name, signal);
-    deleteRestoreRecords(store, record);
-    store.deleteValue(drillKey(record.id));
+    deleteRestoreRecords(state, record);
+    state.archive.activeDrills.delete(record.id);
     cleaned.push(record.stack);
   }
   return cleaned;
@@ -325,29 +322,29 @@ async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promis
 
 async function removeScratchStack(ctx: OperationContext, name: string, signal: AbortSignal): Promise<void> {
   const { deps } = ctx;
-  const { store, files, settings } = deps;
+  const { state, files, settings } = deps;
   const { payloads } = requireArchiveTools(deps);
   const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes)
     if (volume.project === name) {
       await payloads.removeVolume(volume.name, signal);
-      store.deleteValue(`owned/${volume.name}`);
+      state.volume.owners.delete(volume.name);
     }
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
-  deleteSyntheticCommits(store, name, new Set());
-  putGeneration(store, name, null);
-  for (const prefix of ['previous', 'refused', 'installing', 'heals', 'secrets'])
-    store.deleteValue(`${prefix}/${name}`);
+  deleteSyntheticCommits(state, name, new Set());
+
   // A deploy may have finished and stored new state since the cleanup began.
-  store.deleteStack(name);
+  state.clearStack(name, 'drill-end');
 }
 
-function deleteRestoreRecords(store: Store, { id, names, pinsBefore }: ActiveDrillRecord): void {
-  for (const key of store.values(`${restoreKey(`${DRILL_RESTORE_PREFIX}${id}`)}-`).keys()) store.deleteValue(key);
+function deleteRestoreRecords(state: State, { id, names, pinsBefore }: ActiveDrillRecord): void {
+  const { restores } = state.request;
+  for (const restoreId of restores.entries(`${DRILL_RESTORE_PREFIX}${id}-`).keys()) restores.delete(restoreId);
   for (const [archive, previousPin] of Object.entries(pinsBefore)) {
     // Keep a pin that another operation has set in the meantime.
-    if (!names.some((name) => store.value(pinKey(archive)) === restorePin(name))) continue;
-    if (previousPin === null) store.deleteValue(pinKey(archive));
-    else store.putValue(pinKey(archive), previousPin);
+    const pin = parseArchivePin(state.archive.pins.get(archive) ?? '');
+    if (pin?.kind !== 'restored' || !names.includes(pin.stack)) continue;
+    if (previousPin === null) state.archive.pins.delete(archive);
+    else state.archive.pins.put(archive, previousPin);
   }
 }

@@ -20,7 +20,7 @@ export async function describeRestorePlan(
   live: FleetSnapshot | null,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { store, clock } = ctx.deps;
+  const { store, state, clock } = ctx.deps;
   const { target } = plan;
   const bytes = listManifestBlobs({ kind: 'archive', id: plan.archive, manifest, derived: [] }).reduce(
     (sum, blob) => sum + blob.sizeBytes,
@@ -34,7 +34,7 @@ export async function describeRestorePlan(
   ];
   const current = store.applied(target);
   if (current) {
-    const last = store.value(`last-backup/${target}`) as { readonly atMs?: number } | undefined;
+    const last = state.stack.lastBackups.get(target);
     lines.push(
       plan.safety ? 'the live data is archived first' : 'the live data is NOT archived first: `safety: none`',
       last?.atMs

@@ -3,7 +3,7 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { Generation } from '../../../core/render/variant.ts';
 import type { Discard, ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import { getGeneration, NO_GENERATION, stripGenerationPrefix } from '../../../state/data-generations.ts';
+import { NO_GENERATION, stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { Dependencies } from '../../dependencies.ts';
 
 type ManifestVolume = Manifest['volumes'][number];
@@ -30,7 +30,7 @@ export function listReplacedData(
 ): readonly ReplacedData[] {
   if (!applied) return [];
   const tree = `${deps.settings.stateDir}/stacks/${applied.stack}/tree`;
-  const current: Generation = getGeneration(deps.store, applied.stack) ?? NO_GENERATION;
+  const current: Generation = deps.state.stack.generations.get(applied.stack) ?? NO_GENERATION;
   const { overlay } = applied.desired;
   const locate = (path: string): string =>
     overlay?.paths.includes(path) ? `${overlay.directory}/${path}` : `${tree}/${current.folders[path] ?? path}`;

@@ -12,7 +12,6 @@ import {
   findNewestGeneration,
   generationFolder,
   generationVolume,
-  getGeneration,
   mergeGenerations,
   rediscoverGeneration,
   stripGenerationPrefix,
@@ -64,7 +63,7 @@ export async function planRestore(
 ): Promise<RestorePlanResult> {
   const { deps } = ctx;
   const { archives, payloads } = requireArchiveTools(deps);
-  const { store } = deps;
+  const { store, state } = deps;
   const target = request.target ?? request.stack;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
   if (manifest.stack !== request.stack)
@@ -80,7 +79,7 @@ export async function planRestore(
   if (verified.wrong.length > 0) {
     const primary = archives.own ?? archives.store;
     // Report the damage even if the other affected archives cannot be marked.
-    const markingError = await markAffectedArchives(store, primary, id, verified.wrong, deps.clock.nowMs()).then(
+    const markingError = await markAffectedArchives(state, primary, id, verified.wrong, deps.clock.nowMs()).then(
       () => '',
       (error: unknown) =>
         `; could not check which other archives are affected: ${asFault(error, 'ARCHIVE_FAILED').message}`,
@@ -121,13 +120,13 @@ export async function planRestore(
   if (waiting !== undefined) return { kind: 'wait', why: `provider ${waiting} is not deployed yet` };
 
   const applied = store.applied(target);
-  rediscoverGeneration(store, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
+  rediscoverGeneration(state, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
   const staged = await allocateGeneration(
     deps,
     payloads,
     manifest,
     target,
-    findNewestGeneration(deps.store, target),
+    findNewestGeneration(deps.state, target),
     signal,
   );
   const generation: Generation = {
@@ -135,7 +134,10 @@ export async function planRestore(
     folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
   };
   const planSource = new ArchiveSource(deps, archives.store);
-  const commit = planSource.addPlannedCommit(synthetic, mergeGenerations(getGeneration(store, target), generation));
+  const commit = planSource.addPlannedCommit(
+    synthetic,
+    mergeGenerations(state.stack.generations.get(target), generation),
+  );
   const { vault } = deps;
   const content = { values, stack: manifest.stack, target, group: manifest.group };
   const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);

@@ -5,16 +5,12 @@ import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RestoreOptions } from '../restore.ts';
-import { getRestoreRecord, listUnfinishedRestores } from '../restore-record.ts';
+import { listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import { listRecoverSteps } from './plan-recover.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
-const recoverKey = (id: string): string => `recover/${id}`;
-
-export const getRecoverRecord = (deps: Pick<Dependencies, 'store'>, id: string): RecoverRecord | null =>
-  (deps.store.value(recoverKey(id)) as RecoverRecord | undefined) ?? null;
 
 /**
  * Runs the plan and returns a summary. The caller must hold the leases of all targets. Throws RESTORE_FAILED with every
@@ -26,13 +22,13 @@ export async function recover(
   plan: RecoverPlan,
   options: RestoreOptions & { readonly id: string },
 ): Promise<string> {
-  const { store, clock, redact } = ctx.deps;
+  const { state, clock, redact } = ctx.deps;
   const { id, signal } = options;
   const steps = listRecoverSteps(plan);
-  let record = getRecoverRecord(ctx.deps, id) ?? beginRecovery(ctx.deps, id, plan);
+  let record = ctx.deps.state.request.recoveries.get(id) ?? beginRecovery(ctx.deps, id, plan);
   const save = (change: Partial<RecoverRecord>): void => {
     record = { ...record, ...change };
-    store.putValue(recoverKey(id), record);
+    state.request.recoveries.put(id, record);
   };
   const getOutcome = (target: string): RecoverOutcome =>
     record.outcomes[target] ?? { state: 'waits', message: '', phases: [] };
@@ -96,7 +92,7 @@ export async function recover(
 const parenthesize = (message: string): string => (message === '' ? '' : ` (${message})`);
 
 function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): RecoverRecord {
-  const { store, clock } = deps;
+  const { store, state, clock } = deps;
   const steps = listRecoverSteps(plan);
   for (const { target, restore: restorePlan } of steps)
     if ((store.applied(target)?.desired.digest ?? null) !== restorePlan.live)
@@ -109,7 +105,7 @@ function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): Recov
     holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),
     outcomes: {},
   };
-  store.putValue(recoverKey(id), record);
+  state.request.recoveries.put(id, record);
   return record;
 }
 
@@ -118,7 +114,7 @@ const getCurrentHold = ({ store }: Dependencies, target: string): Hold | null =>
 
 /** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
 function holdTarget(deps: Dependencies, id: string, target: string): void {
-  if (getRestoreRecord(deps, toRestoreId(id, target)) !== null) return;
+  if (deps.state.request.restores.get(toRestoreId(id, target)) !== null) return;
   const { store, clock } = deps;
   store.putHold(target, {
     kind: 'held',

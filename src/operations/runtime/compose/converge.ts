@@ -278,17 +278,16 @@ async function applyVolumeOwners(
   services: ReadonlySet<string>,
   up: BaseUpInput,
 ): Promise<void> {
-  const { store, engine } = deps;
+  const { state, engine } = deps;
   const { desired } = evaluated.resolved;
   for (const owner of desired.owners) {
-    const key = `owned/${owner.volume}`;
     const users = desired.services.filter((service) => service.volumes.includes(owner.volume));
     const user = users.find((service) => services.has(service.name));
     // A new volume with the name of a purged one needs its owner set again.
-    if (!evaluated.index.volumes.has(owner.volume)) store.deleteValue(key);
-    if (!user || store.value(key) !== undefined) continue;
+    if (!evaluated.index.volumes.has(owner.volume)) state.volume.owners.delete(owner.volume);
+    if (!user || state.volume.owners.get(owner.volume) !== null) continue;
     await engine.up({ ...up, services: [user.name], forceRecreate: false, noStart: true });
     await engine.chownVolume(owner.volume, owner, user.image, up.signal);
-    store.putValue(key, { mode: owner.mode, uid: owner.uid, gid: owner.gid });
+    state.volume.owners.put(owner.volume, { mode: owner.mode, uid: owner.uid, gid: owner.gid });
   }
 }

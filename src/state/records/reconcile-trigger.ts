@@ -1,0 +1,9 @@
+// What another process stores to ask the running controller to reconcile now.
+
+export interface ReconcileTrigger {
+  readonly id: string;
+  /** The stack to reconcile, or '' for all stacks. */
+  readonly stack: string;
+  readonly fetch: boolean;
+  readonly atMs: number;
+}

@@ -1,0 +1,67 @@
+// Typed views of the store's JSON values: a family of keys with one prefix, or a single key.
+import type { StateStore } from '../ports/store.ts';
+
+/** Stores each value under `prefix + id + suffix`. Keys and JSON are a stored format, so they must never change. */
+export class Repository<T> {
+  readonly prefix: string;
+  readonly #suffix: string;
+  readonly #store: StateStore;
+
+  constructor(store: StateStore, prefix: `${string}/`, suffix = '') {
+    this.prefix = prefix;
+    this.#suffix = suffix;
+    this.#store = store;
+  }
+
+  get(id: string): T | null {
+    return (this.#store.value(this.toKey(id)) as T | undefined) ?? null;
+  }
+
+  put(id: string, value: T): void {
+    this.#store.putValue(this.toKey(id), value);
+  }
+
+  delete(id: string): void {
+    this.#store.deleteValue(this.toKey(id));
+  }
+
+  /** Returns a snapshot of the values whose ID starts with `idPrefix`, by ID. Callers may delete while they iterate. */
+  entries(idPrefix = ''): ReadonlyMap<string, T> {
+    const entries = new Map<string, T>();
+    for (const [key, value] of this.#store.values(this.prefix + idPrefix))
+      if (key.endsWith(this.#suffix))
+        entries.set(key.slice(this.prefix.length, key.length - this.#suffix.length), value as T);
+    return entries;
+  }
+
+  list(idPrefix = ''): readonly T[] {
+    return [...this.entries(idPrefix).values()];
+  }
+
+  protected toKey(id: string): string {
+    return this.prefix + id + this.#suffix;
+  }
+}
+
+/** A value that exists once per state directory. */
+export class SingleValue<T> {
+  readonly key: string;
+  readonly #store: StateStore;
+
+  constructor(store: StateStore, key: string) {
+    this.key = key;
+    this.#store = store;
+  }
+
+  get(): T | null {
+    return (this.#store.value(this.key) as T | undefined) ?? null;
+  }
+
+  put(value: T): void {
+    this.#store.putValue(this.key, value);
+  }
+
+  delete(): void {
+    this.#store.deleteValue(this.key);
+  }
+}

@@ -1,0 +1,38 @@
+// The values that are stored about archives. The ID is the archive's unless a comment gives another.
+import type { StateStore } from '../../ports/store.ts';
+import type { FailingReplica, GroupBackupProgress } from '../records/backup.ts';
+import type { ActiveDrillRecord } from '../records/drill.ts';
+import type { SyntheticCommit } from '../records/synthetic-commit.ts';
+import { Repository, SingleValue } from '../repository.ts';
+
+export function defineArchiveScope(store: StateStore) {
+  return {
+    /** The base64 public keys of other controllers that the operator trusts. */
+    trustedKeys: new SingleValue<readonly string[]>(store, 'archive-keys'),
+    /** Why the archive must be kept, as written by `formatArchivePin`. */
+    pins: new Repository<string>(store, 'archive-pin/'),
+    backupDurationMs: new Repository<number>(store, 'archive-took/'),
+    /** When the archive last passed `backups verify`. */
+    verifiedAtMs: new Repository<number>(store, 'archive-verified/'),
+    /** When the archive last passed a drill. Only a drill proves that it can be restored. */
+    drilledAtMs: new Repository<number>(store, 'archive-drilled/'),
+    /** When damage was found. A successful verification or import deletes it. */
+    damagedAtMs: new Repository<number>(store, 'archive-damaged/'),
+
+    /** By commit ID. */
+    syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
+    /** The finished members of each running group backup, by a random ID. */
+    groupBackups: new Repository<GroupBackupProgress>(store, 'grouping/'),
+    /** By drill ID. */
+    activeDrills: new Repository<ActiveDrillRecord>(store, 'drilling/'),
+
+    /** When replication last succeeded, by replica name. */
+    replicatedAtMs: new Repository<number>(store, 'replica-last/'),
+    /** By replica name. */
+    replicaFailures: new Repository<FailingReplica>(store, 'replica-failing/'),
+    /** When the replica was found to have the archive. The ID is `REPLICA/ARCHIVE`. */
+    replicaCopies: new Repository<number>(store, 'replica-has/'),
+  } as const;
+}
+
+export type ArchiveScope = ReturnType<typeof defineArchiveScope>;

@@ -1,0 +1,24 @@
+// The values that belong to the controller and its state directory as a whole.
+import type { StateStore } from '../../ports/store.ts';
+import type { Pin } from '../records/files.ts';
+import type { ReconcileTrigger } from '../records/reconcile-trigger.ts';
+import { Repository, SingleValue } from '../repository.ts';
+
+export function defineControllerScope(store: StateStore) {
+  return {
+    heartbeat: new SingleValue<{ readonly owner: string; readonly sinceMs: number; readonly beatMs?: number }>(
+      store,
+      'controller',
+    ),
+    /** The random salt of the digests that cover secret values. */
+    salt: new SingleValue<string>(store, 'salt'),
+    /** The overlay in use, so that a later command without `--overlay` sees the same files. */
+    overlay: new SingleValue<Pin>(store, 'overlay'),
+    /** By trigger ID. */
+    pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
+    /** The last acknowledged trigger, by its `stack` field. */
+    acknowledgedTriggers: new Repository<Pick<ReconcileTrigger, 'id' | 'atMs'>>(store, 'nudged/'),
+  } as const;
+}
+
+export type ControllerScope = ReturnType<typeof defineControllerScope>;

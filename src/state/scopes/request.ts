@@ -1,0 +1,24 @@
+// The values that are stored per request. The ID is the request's unless a comment gives another.
+import type { StateStore } from '../../ports/store.ts';
+import type { CloneRecord } from '../records/clone.ts';
+import type { DiscardsRecord } from '../records/discards.ts';
+import type { RecoverRecord } from '../records/recover.ts';
+import type { RequestOperation } from '../records/request-intent.ts';
+import type { RestoreRecord } from '../records/restore.ts';
+import { Repository } from '../repository.ts';
+
+export function defineRequestScope(store: StateStore) {
+  return {
+    /** The request's plan, from just before its claim until it finishes. */
+    intents: new Repository<RequestOperation>(store, 'request-intent/'),
+    /** The stacks that an approved request will restore, until it succeeds or the stacks are put on hold. */
+    awaitedStacks: new Repository<readonly string[]>(store, 'request-awaited/'),
+    discards: new Repository<DiscardsRecord>(store, 'discards/'),
+    /** By restore ID. A recovery or drill runs one restore per stack. */
+    restores: new Repository<RestoreRecord>(store, 'restore/'),
+    recoveries: new Repository<RecoverRecord>(store, 'recover/'),
+    clones: new Repository<CloneRecord>(store, 'clone/'),
+  } as const;
+}
+
+export type RequestScope = ReturnType<typeof defineRequestScope>;

@@ -1,0 +1,29 @@
+// The values that are stored about git sources. The ID is the source's name unless a comment gives another.
+
+import type { NameRecord } from '../../core/spec/loaded.ts';
+import type { SourceSpec } from '../../ports/source.ts';
+import type { StateStore } from '../../ports/store.ts';
+import type { StatementIndex } from '../records/statement-index.ts';
+import { Repository, SingleValue } from '../repository.ts';
+
+export function defineSourceScope(store: StateStore) {
+  return {
+    /** The source that this state directory was last deployed from. */
+    lastSpec: new SingleValue<SourceSpec>(store, 'source'),
+    acceptedCommits: new Repository<string>(store, 'accepted/'),
+    /** The last tip that the controller rejected for its rewritten history. */
+    rewrittenTips: new Repository<string>(store, 'rewritten-tip/'),
+    /** The last commit that passed verification. */
+    verifiedCommits: new Repository<{ readonly commit: string; readonly signer: string | null }>(store, 'signer/'),
+    statementIndexes: new Repository<StatementIndex>(store, 'trust-words/'),
+    /** The names of discovered stacks, by their key in `LoadedFleet.changedNameRecords`. */
+    nameRecords: new Repository<NameRecord>(store, 'project-name/'),
+
+    // What the last warning about the files in requests/ covered, so that it is not repeated on every poll.
+    skippedRequests: new Repository<number>(store, 'requests-passed-over/'),
+    misnamedRequests: new Repository<string>(store, 'requests-misnamed/'),
+    rewrittenRequests: new Repository<string>(store, 'requests-rewritten/'),
+  } as const;
+}
+
+export type SourceScope = ReturnType<typeof defineSourceScope>;

@@ -1,0 +1,67 @@
+// The values that are stored per stack. The ID is the stack's name unless a comment gives another.
+
+import type { Reloaded } from '../../core/diff/context.ts';
+import type { HookState } from '../../core/hook/run-state.ts';
+import type { Generation } from '../../core/render/variant.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
+import type { StateStore } from '../../ports/store.ts';
+import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../records/backup.ts';
+import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
+import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
+import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
+import type { ResolveMetadata } from '../records/resolve.ts';
+import type { RollbackRecord } from '../records/rollback.ts';
+import { StackRepository, type StackRepositoryOptions } from '../stack-repository.ts';
+
+export function defineStackScope(store: StateStore) {
+  const define = <T>(prefix: `${string}/`, options?: StackRepositoryOptions) =>
+    new StackRepository<T>(store, prefix, options);
+  return {
+    /** A first deploy that has started. It lets the stack be pruned even if that deploy never succeeds. */
+    installing: define<Applied>('installing/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** The hook phases that an unfinished uninstall has completed. */
+    uninstallPhases: define<readonly string[]>('uninstalling/'),
+    /** The deployment before the current one, which is the default target of a rollback. */
+    previous: define<{ readonly revision: string; readonly digest: string }>('previous/', {
+      clearOn: ['purge', 'drill-end'],
+    }),
+    rollbacks: define<RollbackRecord>('refused/', { clearOn: ['purge', 'drill-end'] }),
+    healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
+    resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
+
+    /** Edited files that are already repaired, but whose containers have yet to be recreated. */
+    editedFiles: define<readonly string[]>('edited/'),
+    /** Files that existed before an unfinished deploy. Reverting the deploy must not delete them. */
+    preexistingFiles: define<readonly string[]>('found/'),
+    reloadedMounts: define<Reloaded>('reloaded/'),
+    writableFiles: define<WritableFiles>('writable/', { suffix: '/files', clearOn: 'always' }),
+    decryptedFiles: define<DecryptedFiles>('decrypted/'),
+    overlayFiles: define<OverlayRecord>('overlay-files/'),
+    overlayPins: define<readonly (readonly [repositoryPath: string, pin: Pin])[]>('overlay-pins/'),
+
+    /** Unfinished hook runs, by `runKey`. */
+    hookRuns: define<HookState>('hook-run/', { isNested: true, clearOn: 'always' }),
+    /** The ID is `STACK/PHASE/ACTION/DIGEST`. */
+    hookOnceMarkers: define<OnceRecord>('hook-once/', { isNested: true, clearOn: 'always' }),
+    /** The ID is `STACK/PHASE/ACTION`. */
+    hookLogs: define<StoredActionLog>('hook-log/', { isNested: true, clearOn: 'always' }),
+
+    backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),
+    backupFailures: define<FailingBackup>('backup-failing/'),
+    lastBackups: define<LastBackup>('last-backup/'),
+    quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
+    /** An older format stored only the move's ID. */
+    moveMarkers: define<MoveMarker | string>('moving/'),
+
+    /** Locates the stack's live data, so it must survive an uninstall. */
+    generations: define<Generation>('generation/', { clearOn: ['drill-end'] }),
+    /** The stack whose secrets a first boot uses. It is stored so that jobs resumed after a crash use them too. */
+    secretRedirects: define<string>('secrets-of/'),
+    drillSchedules: define<StoredDrillSchedule>('drill-schedule/'),
+    lastDrills: define<LastDrill>('last-drill/'),
+    lastPassedDrills: define<{ readonly archive: string; readonly atMs: number }>('last-verified/'),
+  } as const;
+}
+
+export type StackScope = ReturnType<typeof defineStackScope>;
