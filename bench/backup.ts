@@ -56,7 +56,7 @@ volumes: { data: {} }
     await deps.source.fetch();
     const snapshot = await ctx.reader.read(commit);
     const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
-      (stack): stack is EvaluatedStack => stack.kind === 'judged',
+      (stack): stack is EvaluatedStack => stack.kind === 'evaluated',
     );
     const { failures } = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
     if (failures.size > 0) throw [...failures.values()][0];

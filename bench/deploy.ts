@@ -30,7 +30,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
       await deps.source.fetch();
       const snapshot = await ctx.reader.read(commit);
       const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
-        (stack): stack is EvaluatedStack => stack.kind === 'judged',
+        (stack): stack is EvaluatedStack => stack.kind === 'evaluated',
       );
       const outcome = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
       if (outcome.failures.size > 0) throw [...outcome.failures.values()][0];

@@ -24,7 +24,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
     const snapshot = await ctx.reader.read(await deps.source.fetch());
     const names = [...snapshot.fleet.stacks.keys()];
     const first = await ctx.revisions.evaluate(names, snapshot, await ctx.observer.observe('all'));
-    const stacks = first.filter((stack): stack is EvaluatedStack => stack.kind === 'judged');
+    const stacks = first.filter((stack): stack is EvaluatedStack => stack.kind === 'evaluated');
     if (stacks.length !== size) throw new Error(`only ${stacks.length} of ${size} stacks could be evaluated`);
     const outcome = await deploy({ ctx, stacks, layers: [names], trigger: 'bench' });
     if (outcome.failures.size > 0) throw new Error([...outcome.failures.values()][0]?.message);
@@ -34,7 +34,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
       const index = await context.observer.observe('known');
       const evaluations = await context.revisions.evaluate(names, snapshot, index);
       const ms = performance.now() - startedAt;
-      const outOfSync = evaluations.filter((stack) => stack.kind !== 'judged' || needsWork(stack));
+      const outOfSync = evaluations.filter((stack) => stack.kind !== 'evaluated' || needsWork(stack));
       if (outOfSync.length > 0) throw new Error(`not a no-op: ${outOfSync[0]?.name}`);
       return ms;
     };

@@ -108,8 +108,9 @@ export class Resync {
     if (this.#parts.recovery.isRecovering(name)) return;
     if (queue.isBusy(name)) {
       // If the declaration changed during the deploy, record this trigger for the stack's next reconcile.
-      if (evaluation.kind === 'judged' && this.#parts.deploys.isOutdated(evaluation.stack)) queue.hint(name, trigger);
-    } else if (evaluation.kind === 'judged') {
+      if (evaluation.kind === 'evaluated' && this.#parts.deploys.isOutdated(evaluation.stack))
+        queue.hint(name, trigger);
+    } else if (evaluation.kind === 'evaluated') {
       const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
       if (facts.needsWork && !facts.hold) queue.hint(name, trigger);
       else reporter.updateStatus(name, evaluation, getIdleOutcome(facts));

@@ -94,7 +94,7 @@ export class StackReconciler {
       void resync.run(run.trigger);
       return DONE;
     }
-    if (evaluation.kind !== 'judged')
+    if (evaluation.kind !== 'evaluated')
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
     // After a retry or several triggers, the conflict that the resync found may be out of date.
     const conflict = triggers.size === 1 && !triggers.has('retry') ? resync.findConflict(name) : null;

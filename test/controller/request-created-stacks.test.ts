@@ -334,7 +334,7 @@ describe('a stack created by a request', () => {
     const cliCtx = new OperationContext(world.sim.deps);
     const diff = async () => {
       const evaluated = await world.sim.run(evaluateStack(cliCtx, 'shop2'));
-      return evaluated.kind === 'judged' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
+      return evaluated.kind === 'evaluated' ? evaluated.diff.changes.map(({ cause }) => cause) : evaluated.kind;
     };
     expect(await diff()).toEqual([]);
     world.sim.world.stop(CONTAINER);

@@ -160,7 +160,7 @@ describe('a restore', () => {
     // The restored volumes have the labels that Compose expects, so there is no drift.
     const snapshot = await ctx.reader.read(deps.store.applied(STACK)!.revision);
     const [evaluated] = await ctx.revisions.evaluate([STACK], snapshot, await ctx.observer.observe([STACK]));
-    expect(evaluated?.kind === 'judged' && evaluated.diff.changes).toEqual([]);
+    expect(evaluated?.kind === 'evaluated' && evaluated.diff.changes).toEqual([]);
   }, 120_000);
 
   it('can be repeated, and later deploys from git keep the restored data', async () => {

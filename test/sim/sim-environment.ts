@@ -103,13 +103,13 @@ export class SimEnvironment {
 
   /** Deploys every deployable stack that needs work, while advancing the simulated clock. */
   async apply(options: Pick<DeployOptions, 'superseded' | 'progress'> = {}): Promise<DeployOutcome | null> {
-    const judged = (await this.evaluate())
-      .filter((evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged')
+    const stacks = (await this.evaluate())
+      .filter((evaluation): evaluation is EvaluatedStack => evaluation.kind === 'evaluated')
       .filter(needsWork);
-    const [first] = judged;
+    const [first] = stacks;
     if (!first) return null;
     return this.run(
-      deploy({ ...options, ctx: this.ctx, stacks: judged, layers: first.snapshot.fleet.layers, trigger: 'test' }),
+      deploy({ ...options, ctx: this.ctx, stacks: stacks, layers: first.snapshot.fleet.layers, trigger: 'test' }),
     );
   }
 

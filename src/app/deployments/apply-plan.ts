@@ -115,7 +115,7 @@ async function rollBack(
   const index = await ctx.observer.observe([planned.name]);
   if (!(await recordAutomaticRollback(ctx, await ctx.evaluator.reevaluate(planned, index), fault))) return;
   const [rolledBack] = await ctx.revisions.evaluate([planned.name], view.snapshot, index);
-  if (rolledBack?.kind !== 'judged')
+  if (rolledBack?.kind !== 'evaluated')
     return note(`${planned.name}: cannot be rolled back; run \`windlass plan\` for the reason`);
   const { failures } = await deploy({
     ...baseDeployOptions(ctx, view),
@@ -160,7 +160,7 @@ async function recoverStack(
     if (fault.code === 'CANCELLED') return;
   }
   const evaluation = view.evaluations.find((candidate) => candidate.name === name);
-  if (evaluation?.kind !== 'judged') return;
+  if (evaluation?.kind !== 'evaluated') return;
   try {
     const evaluated = await observeAgain(ctx, evaluation);
     updateStatus(

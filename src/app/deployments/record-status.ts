@@ -32,7 +32,7 @@ export async function updateIdleStatuses(
   const names = new Set([...work.map((planned) => planned.name), ...view.interrupted.keys()]);
   const untouched = view.evaluations.filter(
     (evaluation): evaluation is EvaluatedStack =>
-      evaluation.kind === 'judged' && !names.has(evaluation.name) && !isLocked(ctx.deps, evaluation.name),
+      evaluation.kind === 'evaluated' && !names.has(evaluation.name) && !isLocked(ctx.deps, evaluation.name),
   );
   if (untouched.length === 0) return;
   const index = await ctx.observer.observe(untouched.map((planned) => planned.name));

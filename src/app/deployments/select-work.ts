@@ -31,7 +31,7 @@ export function selectWork(
   const due: EvaluatedStack[] = [];
   const waiting = new Map<string, Outcome>();
   for (const evaluation of evaluations) {
-    if (evaluation.kind !== 'judged') continue;
+    if (evaluation.kind !== 'evaluated') continue;
     const decision = decide(collectStackFacts(ctx.deps, evaluation, held.get(evaluation.name) ?? null), policy);
     if (decision.kind === 'wait') waiting.set(evaluation.name, decision.outcome);
     else if (decision.kind !== 'skip') due.push(evaluation);
@@ -61,7 +61,7 @@ export async function findHolds(
   const held = new Map<string, Hold>();
   for (const evaluation of evaluations) {
     const hold =
-      evaluation.kind === 'judged'
+      evaluation.kind === 'evaluated'
         ? findDeployHold(deps, evaluation.stack, pending, unfinished)
         : findPendingRestoreHold(deps, pending, evaluation.name);
     if (hold) held.set(evaluation.name, hold);

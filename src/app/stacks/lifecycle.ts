@@ -48,7 +48,7 @@ export async function scaleServices(
 ): Promise<ScaleResult> {
   const evaluation = requireEvaluation(stack, (await createPlan(ctx, [stack])).evaluations);
   const evaluated =
-    evaluation.kind === 'judged' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+    evaluation.kind === 'evaluated' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
   if (evaluated) return { stack, scaled: await scaleStack(ctx, evaluated, new Map(Object.entries(replicas)), signal) };
   if (evaluation.kind === 'refused') throw evaluation.fault;
   throw new Fault('USAGE', `stack ${stack} is invalid; run \`windlass validate\` for details`);

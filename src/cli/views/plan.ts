@@ -127,10 +127,10 @@ function formatSummary(view: PlanView): string {
   const toFinish = unchanged.filter((stack) => stack.attempt !== null).length;
   if (toFinish > 0) parts.push(`${plural(toFinish, 'deploy')} to finish`);
   if (unchanged.length > toFinish) parts.push(`${plural(unchanged.length - toFinish, 'stack')} to record`);
-  const held = view.evaluations.filter((stack) => stack.kind === 'judged' && view.held.has(stack.name)).length;
+  const held = view.evaluations.filter((stack) => stack.kind === 'evaluated' && view.held.has(stack.name)).length;
   if (held > 0) parts.push(`${held} held`);
   if (view.waiting.size > 0) parts.push(`${view.waiting.size} waiting for a deploy window`);
-  const withErrors = view.evaluations.filter((stack) => stack.kind !== 'judged').length;
+  const withErrors = view.evaluations.filter((stack) => stack.kind !== 'evaluated').length;
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }

@@ -41,7 +41,7 @@ export async function previewRollback(
     isUndeployed,
     snapshot,
     evaluation,
-    hooks: evaluation.kind === 'judged' ? previewRollbackHooks(evaluation, from) : [],
+    hooks: evaluation.kind === 'evaluated' ? previewRollbackHooks(evaluation, from) : [],
   };
 }
 

@@ -40,7 +40,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     const stack = snapshot.fleet.stacks.get(name);
     if (stack && areFilesWritten(deps, stack)) return;
     const before = await ctx.evaluator.evaluateStack(name, snapshot, evaluated.index);
-    if (before.kind !== 'judged')
+    if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
     const conflicts = await rewriteAppliedFiles(run, before);
     if (conflicts.length === 0) return;

@@ -59,7 +59,7 @@ export async function resolveConflicts(
 }
 
 function requireEvaluated(evaluation: StackEvaluation): EvaluatedStack {
-  if (evaluation.kind === 'judged') return evaluation;
+  if (evaluation.kind === 'evaluated') return evaluation;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
   if (evaluation.evaluated === null) throw evaluation.fault;
   return evaluation.evaluated;

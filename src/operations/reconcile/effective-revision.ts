@@ -72,12 +72,12 @@ export class EffectiveRevisions {
         // A file conflict with a revision that was rolled back does not concern the one that runs instead.
         const evaluation =
           result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.evaluated ?? result) : result;
-        const rollback = evaluation.kind === 'judged' ? this.readRollback(evaluation.name) : null;
-        if (evaluation.kind !== 'judged' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
+        const rollback = evaluation.kind === 'evaluated' ? this.readRollback(evaluation.name) : null;
+        if (evaluation.kind !== 'evaluated' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
           return result;
         const target = await this.#reader.read(rollback.instead);
         const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index);
-        if (rolledBack?.kind !== 'judged') return rolledBack ?? evaluation;
+        if (rolledBack?.kind !== 'evaluated') return rolledBack ?? evaluation;
         const { sourceDigest } = evaluation.stack;
         return {
           ...rolledBack,
@@ -122,7 +122,7 @@ export class EffectiveRevisions {
     const snapshot = await this.#reader.read(applied.revision).catch(() => null);
     if (!snapshot) return null;
     const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
-    if (evaluation?.kind !== 'judged' || evaluation.diff.situation !== 'drift') return null;
+    if (evaluation?.kind !== 'evaluated' || evaluation.diff.situation !== 'drift') return null;
     // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
     if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
     return { ...evaluation, attempt: null };

@@ -11,7 +11,7 @@ import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 export interface EvaluatedStack {
-  readonly kind: 'judged';
+  readonly kind: 'evaluated';
   readonly name: string;
   readonly stack: LoadedStack;
   readonly snapshot: FleetSnapshot;

@@ -61,7 +61,7 @@ export class StackEvaluator {
     );
     const conflicts = findClaimConflicts(
       evaluations.filter(
-        (evaluation): evaluation is EvaluatedStack => evaluation.kind === 'judged' && !isAbsent(evaluation.stack),
+        (evaluation): evaluation is EvaluatedStack => evaluation.kind === 'evaluated' && !isAbsent(evaluation.stack),
       ),
       index,
       outgoing,
@@ -69,17 +69,17 @@ export class StackEvaluator {
     const dataFaults = new Map<string, Fault>();
     for (const evaluation of evaluations) {
       const fault =
-        evaluation.kind === 'judged'
+        evaluation.kind === 'evaluated'
           ? ((await checkStrandedData(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
           : null;
       if (fault) dataFaults.set(evaluation.name, fault);
     }
     const blocked = new Set(
-      evaluations.filter((evaluation) => evaluation.kind !== 'judged').map((evaluation) => evaluation.name),
+      evaluations.filter((evaluation) => evaluation.kind !== 'evaluated').map((evaluation) => evaluation.name),
     );
     for (const name of [...conflicts.keys(), ...dataFaults.keys()]) blocked.add(name);
     return evaluations.map((evaluation) => {
-      if (evaluation.kind !== 'judged' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
+      if (evaluation.kind !== 'evaluated' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
         return evaluation;
       const fault =
         findForbiddenChange(evaluation) ??
@@ -97,13 +97,13 @@ export class StackEvaluator {
     { fleet }: FleetSnapshot,
     index: ObservedIndex,
   ): readonly StackEvaluation[] {
-    const evaluated = results.filter((result) => result.kind === 'judged');
+    const evaluated = results.filter((result) => result.kind === 'evaluated');
     for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
     if (!evaluated.some(({ resolved }) => hasMissingResources(resolved.desired, index))) return results;
     const projects = [...fleet.stacks.values()].flatMap((stack) => this.#projects.get(stack) ?? []);
     const inferred = inferDependencies(fleet.stacks, projects, index);
     return results.map((result) =>
-      result.kind === 'judged'
+      result.kind === 'evaluated'
         ? { ...result, dependencies: [...result.dependencies, ...(inferred.get(result.name) ?? [])] }
         : result,
     );
@@ -186,7 +186,7 @@ export class StackEvaluator {
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };
     return {
-      kind: 'judged',
+      kind: 'evaluated',
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
       snapshot,

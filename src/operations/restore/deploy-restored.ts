@@ -16,7 +16,7 @@ export async function evaluateForRestore(
   const snapshot = await ctx.reader.read(commit);
   const leaving: OutgoingStacks = { ...NO_OUTGOING_STACKS, quiesced: stopped };
   const [result] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]), leaving);
-  if (result?.kind === 'judged') return result;
+  if (result?.kind === 'evaluated') return result;
   if (result?.kind === 'refused') throw result.fault;
   const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;
   throw new Fault(

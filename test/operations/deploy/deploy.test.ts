@@ -68,7 +68,7 @@ describe('converging', () => {
     sim.source.push({ 'stacks/shop/compose.yaml': compose(key, definition) });
     const warning = expect.stringMatching(new RegExp(`^volume one .*web \\(/d\\).*empty volume ${name}$`));
     const [evaluation] = await sim.evaluate();
-    expect(evaluation?.kind === 'judged' && evaluation.diff.warnings).toEqual([warning]);
+    expect(evaluation?.kind === 'evaluated' && evaluation.diff.warnings).toEqual([warning]);
     sim.world.failNext('up');
     expect((await sim.apply())!.failures.size).toBe(1);
     const outcome = await sim.apply();

@@ -278,7 +278,7 @@ describe('the phases of an operation', () => {
     await applySuccessfully(sim);
     sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     const [evaluated] = await sim.evaluate();
-    if (evaluated?.kind !== 'judged') throw new Error('not judged');
+    if (evaluated?.kind !== 'evaluated') throw new Error('not evaluated');
     const { signal } = new AbortController();
     const scaling = scaleStack(sim.ctx, evaluated, new Map([['web', 3]]), signal);
     while (
@@ -302,7 +302,7 @@ describe('the phases of an operation', () => {
     await applySuccessfully(sim);
     sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
     const [evaluated] = await sim.evaluate();
-    if (evaluated?.kind !== 'judged') throw new Error('not judged');
+    if (evaluated?.kind !== 'evaluated') throw new Error('not evaluated');
     sim.deps.store.appendEvent = () => {
       // Without the lease, another process would treat the run as interrupted.
       if (!isLocked(sim.deps, 'shop')) throw new Error('the lease is gone');

@@ -48,7 +48,7 @@ const readSaved = (): string[] =>
     .sort();
 
 async function expectInSync(): Promise<void> {
-  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated', diff: { changes: [] } }]);
 }
 
 async function deploy(files?: Record<string, string | null>): Promise<void> {

@@ -39,13 +39,13 @@ function push(files: Record<string, string | null>): void {
 /** The stack's mount sources, or the code with which it is refused. */
 async function sources(): Promise<readonly string[] | string | undefined> {
   const [stack] = await sim.evaluate();
-  if (stack?.kind === 'judged') return listMountSources(await stack.resolved.modelText()).map(({ path }) => path);
+  if (stack?.kind === 'evaluated') return listMountSources(await stack.resolved.modelText()).map(({ path }) => path);
   return stack?.kind === 'refused' ? stack.fault.code : stack?.diagnostics[0]?.code;
 }
 
 async function converge(): Promise<void> {
   expect((await sim.apply())?.failures).toEqual(new Map());
-  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes: [] } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated', diff: { changes: [] } }]);
 }
 
 beforeEach(() => {

@@ -229,7 +229,7 @@ describe('a value that changes', () => {
     const before = (await sim.evaluate())[0];
     await vault.put('PASSWORD', 'stack/shop', 'chosen by a person');
     const after = (await sim.evaluate())[0];
-    if (before?.kind !== 'judged' || after?.kind !== 'judged') throw new Error('not judged');
+    if (before?.kind !== 'evaluated' || after?.kind !== 'evaluated') throw new Error('not evaluated');
     expect(after.resolved.desired.digest).not.toBe(before.resolved.desired.digest);
     expect((await after.resolved.model()).text).toContain('chosen by a person');
   });

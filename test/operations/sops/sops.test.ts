@@ -32,7 +32,7 @@ const push = (files: Record<string, string>): string =>
   sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`stacks/shop/${path}`, text])));
 const apply = async (): Promise<void> => expect((await sim.apply())?.failures).toEqual(new Map());
 const expectChanges = async (...changes: object[]): Promise<void> =>
-  expect(await sim.evaluate()).toMatchObject([{ kind: 'judged', diff: { changes } }]);
+  expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated', diff: { changes } }]);
 const expectBlocked = async (code: string): Promise<void> =>
   expect(await sim.evaluate()).toMatchObject([{ kind: 'invalid', diagnostics: [{ code }] }]);
 const findOnDisk = (text: string): string[] =>

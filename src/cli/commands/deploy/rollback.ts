@@ -43,7 +43,7 @@ export const command: Command = {
             `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
           );
           io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
-          if (evaluation.kind === 'judged')
+          if (evaluation.kind === 'evaluated')
             io.log(
               [
                 ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
