@@ -28,6 +28,8 @@ export class CrashingProcess {
   readonly callLog: string[] = [];
   /** Also crashes before the first call with this name. */
   crashBefore = '';
+  /** Called just before each mutating call, with its name. */
+  onMutation: (name: string) => void = () => {};
 
   constructor(crashAt = Number.POSITIVE_INFINITY, when: 'before' | 'after' = 'before') {
     this.#crashAt = crashAt;
@@ -45,6 +47,7 @@ export class CrashingProcess {
           if (!changes(key)) return call();
           this.calls += 1;
           this.callLog.push(`${name}.${key}`);
+          this.onMutation(`${name}.${key}`);
           const isCrashPoint = this.calls === this.#crashAt;
           if ((isCrashPoint && this.#when === 'before') || `${name}.${key}` === this.crashBefore) this.#crash();
           const result = call();

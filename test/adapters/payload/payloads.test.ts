@@ -673,6 +673,25 @@ describe('writing into a volume', () => {
     expect(readdirSync(engine.pathOf('fresh'))).toEqual(['theirs']);
   });
 
+  it('neither fills nor removes a target that another process may own', async () => {
+    const { blob, facts } = small();
+    const writing = payloads().write(
+      async function* () {
+        yield blob;
+      },
+      { kind: 'volume', name: 'fresh' },
+      {
+        signal: never,
+        expected: facts,
+        assertOwnership() {
+          throw new Fault('LOCK_HELD', 'the lease is lost');
+        },
+      },
+    );
+    expect((await catchFault(writing)).code).toBe('LOCK_HELD');
+    expect(readdirSync(engine.pathOf('fresh'))).toEqual([]);
+  });
+
   it('does not write into a non-empty folder', async () => {
     const { blob, facts } = small();
     const within = join(engine.dir, 'project');
