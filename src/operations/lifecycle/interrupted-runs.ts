@@ -1,6 +1,5 @@
 // Closes the history records that a crashed process left as `running`.
 
-import { parseRequestTrigger } from '../../core/request/run-trigger.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -16,9 +15,9 @@ const LEASED_OPERATIONS: ReadonlySet<string> = new Set([
   'test',
   'backup',
 ]);
-// A request's run is recorded before it takes the lease.
+// A restore's deploy runs under the lease. The run of the request itself is recorded before the lease is taken.
 const isUnderLease = ({ operation, trigger }: RunRecord): boolean =>
-  LEASED_OPERATIONS.has(operation) && parseRequestTrigger(trigger) === null;
+  LEASED_OPERATIONS.has(operation) || trigger === 'restore';
 
 /** Call this right after acquiring the stack's lease, when no earlier run under that lease can still be active. */
 export function closeRunsUnderLease(deps: Pick<Dependencies, 'store' | 'state' | 'clock'>, stack: string): void {
