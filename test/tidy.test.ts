@@ -188,6 +188,18 @@ describe('source layout', () => {
     expect(violations).toEqual([]);
   });
 
+  it.each([
+    ['.appendEvent(', ['state/event-bus.ts']],
+    // The drill's call guards synchronous work, which needs no abort signal.
+    ['acquireLeases(', ['operations/restore/drill/drill.ts', 'operations/with-leases.ts', 'state/leases.ts']],
+  ])('confines %s to its entry points', (call, allowed) => {
+    expect(
+      FILES.filter((file) => TEXTS.get(file)!.includes(call))
+        .map(inSrc)
+        .sort(),
+    ).toEqual(allowed);
+  });
+
   it('has a help text for every error code', () => {
     for (const [code, row] of Object.entries(FAULTS)) expect(row.help.length, code).toBeGreaterThan(10);
   });

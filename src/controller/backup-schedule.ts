@@ -1,5 +1,6 @@
 // Runs scheduled backups, one at a time, and applies the `keep` policy after each.
 import { asFault, type Fault } from '../core/fault.ts';
+import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { backup } from '../operations/backup/backup.ts';
@@ -14,7 +15,7 @@ export interface BackupScheduleOptions {
   readonly ctx: OperationContext;
   /** Requests a reconcile of the stack. */
   readonly hint: (stack: string) => void;
-  readonly emit: (stack: string, level: 'info' | 'error', reason: string, message: string) => void;
+  readonly emit: (stack: string, level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
   readonly signal: AbortSignal;
 }

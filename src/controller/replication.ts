@@ -1,6 +1,7 @@
 // Copies archives to the replicas in the background. Each replica has its own backoff and never delays or fails a
 // backup.
 import { asFault } from '../core/fault.ts';
+import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { isReplicaBehind, listReplicaStatuses, replicateAndRecord } from '../operations/archive/replicate.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
@@ -12,7 +13,7 @@ const FULL_CHECK_MS = 6 * 3600_000;
 
 export interface ReplicationOptions {
   readonly deps: Dependencies;
-  readonly emit: (level: 'info' | 'error', reason: string, message: string) => void;
+  readonly emit: (level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
   readonly signal: AbortSignal;
 }

@@ -1,11 +1,12 @@
 // Writes the controller's log, its events and the status of its stacks.
 import { asFault } from '../core/fault.ts';
-import type { StackEvent } from '../core/status/event.ts';
+import type { EventReason, StackEvent } from '../core/status/event.ts';
 import type { Log, LogEntry } from '../core/status/log-entry.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
 import { updateStackStatus } from '../operations/reconcile/update-status.ts';
+import { publishEvent } from '../state/event-bus.ts';
 import type { ActiveRevision } from './active-revision.ts';
 import type { Queue, ReconcileResult } from './queue.ts';
 
@@ -42,11 +43,9 @@ export class Reporter {
     this.log(message, { level, stack, reason });
   }
 
-  emit(stack: string, level: StackEvent['level'], reason: string, message: string): void {
+  emit(stack: string, level: StackEvent['level'], reason: EventReason, message: string): void {
     const { deps, revision } = this.#options;
-    this.logEvent(
-      deps.store.appendEvent({ atMs: deps.clock.nowMs(), stack, level, reason, message, revision: revision.commit }),
-    );
+    this.logEvent(publishEvent(deps, { stack, level, reason, message, revision: revision.commit }));
   }
 
   /** Stores the stack's conditions, and returns when to reconcile it again. */

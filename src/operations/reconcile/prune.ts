@@ -3,6 +3,7 @@ import { asFault, type Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isInInventory, listInventory, listUndeclared } from '../lifecycle/inventory.ts';
@@ -64,14 +65,7 @@ export async function uninstallUndeclared(
       // The process that holds the lease reports on the stack.
       if (fault.code === 'LOCK_HELD') continue;
       onEvent(
-        deps.store.appendEvent({
-          atMs: deps.clock.nowMs(),
-          stack,
-          level: 'error',
-          reason: 'UninstallFailed',
-          message: deps.redact(fault.message),
-          revision,
-        }),
+        publishEvent(deps, { stack, level: 'error', reason: 'UninstallFailed', message: fault.message, revision }),
       );
     }
   }
@@ -81,12 +75,5 @@ export async function uninstallUndeclared(
 /** Also call this for each stack that a deploy removed in a handover. */
 export function publishUninstalled(deps: Dependencies, stack: string, revision: string): StackEvent {
   const message = 'removed the stack, which git does not declare; its volumes were kept';
-  return deps.store.appendEvent({
-    atMs: deps.clock.nowMs(),
-    stack,
-    level: 'info',
-    reason: 'Uninstalled',
-    message,
-    revision,
-  });
+  return publishEvent(deps, { stack, level: 'info', reason: 'Uninstalled', message, revision });
 }
