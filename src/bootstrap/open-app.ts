@@ -2,7 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Flags, type OpenedApp, type RequiredResources, UsageError } from '../cli/command.ts';
+import type { Flags, OpenedApp, RequiredResources } from '../cli/command.ts';
+import { UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import { loadSettings } from './settings/load.ts';

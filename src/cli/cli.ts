@@ -5,6 +5,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import { oneLine } from '../core/escape-text.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
+import { UsageError } from '../core/usage-error.ts';
 import {
   type Command,
   type CommandContext,
@@ -14,7 +15,6 @@ import {
   type OpenedApp,
   type RawObjectSource,
   type RequiredResources,
-  UsageError,
 } from './command.ts';
 import { EXIT } from './exit-codes.ts';
 import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';

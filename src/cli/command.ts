@@ -6,6 +6,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ReadOutcome } from '../core/trust/signature/verify-revs.ts';
+import { UsageError } from '../core/usage-error.ts';
 import type { Io } from './io.ts';
 
 export interface Flag {
@@ -91,11 +92,6 @@ export interface Command {
 
 /** Lists the first words that select a command: its name and its aliases. */
 export const listCommandNames = ({ path, aliases = [] }: Command): readonly string[] => [path[0] ?? '', ...aliases];
-
-/** An invalid command line. The message may include indented detail rows such as `  help     …`. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-}
 
 /** Reads a flag such as `10s`, `1h30m` or a plain number of seconds, and returns milliseconds. */
 export function durationFlag(flags: Flags, name: string, fallbackMs: number): number {

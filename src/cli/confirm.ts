@@ -1,5 +1,7 @@
 // Asks the user to confirm an action, unless --yes was given.
-import { type CommandContext, UsageError } from './command.ts';
+
+import { UsageError } from '../core/usage-error.ts';
+import type { CommandContext } from './command.ts';
 
 /** Throws DeclinedError if the user declines, and UsageError if there is no terminal to ask on. */
 export async function requireConfirmation(

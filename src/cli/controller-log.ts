@@ -1,6 +1,7 @@
 // Writes the controller's log to stderr, as text or as JSON lines.
 import { formatLogEntry, type Log } from '../core/status/log-entry.ts';
-import { type Flags, textFlag, UsageError } from './command.ts';
+import { UsageError } from '../core/usage-error.ts';
+import { type Flags, textFlag } from './command.ts';
 import type { Io } from './io.ts';
 
 export function parseLogFormat(flags: Flags): 'text' | 'json' {

@@ -1,6 +1,6 @@
 // Reads a file named on the command line, up to a size limit. Errors never include the file's content.
 import { open } from 'node:fs/promises';
-import { UsageError } from './command.ts';
+import { UsageError } from '../core/usage-error.ts';
 
 export async function readBounded(path: string, maxBytes: number, description: string): Promise<Buffer> {
   try {

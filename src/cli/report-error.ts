@@ -1,8 +1,8 @@
 // Turns any error that a command throws into a message and an exit code.
 import { Fault } from '../core/fault.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
+import { UsageError } from '../core/usage-error.ts';
 import { CancelledError, DeclinedError } from '../engine/pipeline.ts';
-import { UsageError } from './command.ts';
 import { EXIT, toExitCode } from './exit-codes.ts';
 import type { Io } from './io.ts';
 import { formatDiagnostic } from './views/diagnostic.ts';

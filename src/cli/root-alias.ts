@@ -1,6 +1,7 @@
 // Lets `root` address the project in the repository's root folder in every command that takes a stack.
 import { Fault } from '../core/fault.ts';
-import { type Command, type Flags, listFlag, type OpenedApp, type RequiredResources, UsageError } from './command.ts';
+import { UsageError } from '../core/usage-error.ts';
+import { type Command, type Flags, listFlag, type OpenedApp, type RequiredResources } from './command.ts';
 
 interface CommandInput {
   readonly flags: Flags;

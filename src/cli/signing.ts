@@ -4,7 +4,8 @@ import type { CloneAuthority } from '../app/clone/authority.ts';
 import type { CloneService, Signer } from '../app/clone/clone-service.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import { formatInstant, parseInstant } from '../core/spec/kinds/request.ts';
-import { type CommandContext, type Flags, textFlag, UsageError } from './command.ts';
+import { UsageError } from '../core/usage-error.ts';
+import { type CommandContext, type Flags, textFlag } from './command.ts';
 
 export async function openCloneService({ clone }: Pick<CommandContext, 'clone'>): Promise<CloneService> {
   if (!clone) throw new Error('this command needs a way to open a clone');

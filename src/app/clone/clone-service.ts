@@ -86,11 +86,11 @@ export class CloneService {
     return Math.floor(this.#nowMs() / 1000) * 1000;
   }
 
-  static generateFleetId(): string {
+  generateFleetId(): string {
     return `fleet-${randomBytes(12).toString('hex')}`;
   }
 
-  static generateSuffix(): string {
+  generateSuffix(): string {
     return randomBytes(2).toString('hex');
   }
 

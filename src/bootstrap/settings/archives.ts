@@ -1,8 +1,8 @@
 // Parses the archive settings of windlass.yaml.
 import { resolve } from 'node:path';
-import { UsageError } from '../../cli/command.ts';
 import { type ArchiveStoreConfig, parseStoreLocation, type StoreLocation } from '../../core/archive/store-config.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
 
 export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {

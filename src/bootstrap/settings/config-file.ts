@@ -1,8 +1,8 @@
 // Reads windlass.yaml and validates it against its schema.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { UsageError } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 
 const MAX_CONFIG_BYTES = 1024 * 1024;
 

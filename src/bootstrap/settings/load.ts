@@ -1,9 +1,10 @@
 // Loads the settings of a command. Flags override the environment, which overrides windlass.yaml and the defaults.
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { durationFlag, type Flags, textFlag, UsageError } from '../../cli/command.ts';
+import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';

@@ -1,8 +1,8 @@
 // Turns a configured source address and ref into the repository and branch to read.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { UsageError } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 
 /** An empty ref leaves the choice to the source. `HEAD` means the branch that a local repository has checked out. */

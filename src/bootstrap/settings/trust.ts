@@ -1,6 +1,7 @@
 // Parses the trust settings of windlass.yaml.
-import { UsageError } from '../../cli/command.ts';
+
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseOptionalDuration } from './duration.ts';
 

@@ -1,7 +1,7 @@
 // Parses the vault and secret settings of windlass.yaml.
 import { resolve } from 'node:path';
-import { UsageError } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 
 export function parseVault(config: Controller | null): Pick<DependencyOptions, 'vault' | 'secrets'> {

@@ -2,7 +2,8 @@
 
 import type { LocalReconcile } from '../../../app/deployments/reconcile.ts';
 import { Fault } from '../../../core/fault.ts';
-import { type Command, durationFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, durationFlag } from '../../command.ts';
 import { EXIT, getApplyExitCode, toExitCode } from '../../exit-codes.ts';
 import type { Io } from '../../io.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';

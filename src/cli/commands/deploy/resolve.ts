@@ -1,7 +1,8 @@
 // `windlass resolve`: chooses between a service's version of a mounted file and git's.
 
 import { oneLine } from '../../../core/escape-text.ts';
-import { type Command, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 
 export const command: Command = {
   path: ['resolve'],

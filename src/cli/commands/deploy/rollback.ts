@@ -2,7 +2,8 @@
 
 import { oneLine } from '../../../core/escape-text.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
-import { type Command, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';

@@ -1,5 +1,7 @@
 // `windlass run`: runs the controller until it receives a termination signal.
-import { type Command, durationFlag, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, durationFlag } from '../../command.ts';
 import { openControllerLog, parseLogFormat } from '../../controller-log.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { keepHeapSmall } from '../../heap-limit.ts';

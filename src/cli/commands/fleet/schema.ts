@@ -1,6 +1,7 @@
 // `windlass schema`: prints the JSON Schema of a document kind, for use in editors.
 import type { Kind } from '../../../core/spec/kinds/registry.ts';
-import { type Command, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 
 export const command: Command = {
   path: ['schema'],

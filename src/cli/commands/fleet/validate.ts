@@ -1,7 +1,8 @@
 // `windlass validate`: reports every validation error in the latest commit, without touching a controller's state.
 
 import { plural } from '../../../core/plural.ts';
-import { type Command, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { EXIT, toExitCode } from '../../exit-codes.ts';
 import { formatDiagnostic, formatDiagnosticCounts } from '../../views/diagnostic.ts';
 import { formatFault } from '../../views/fault.ts';

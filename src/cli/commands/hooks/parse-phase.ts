@@ -1,7 +1,7 @@
 // Parses the name of a hook phase from the command line.
 import { type HookPhase, PHASES } from '../../../core/hook/phase.ts';
 import { findClosestMatch } from '../../../core/spec/suggest.ts';
-import { UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
 
 /** Throws a UsageError that suggests the closest phase if the name is unknown. */
 export function parseHookPhase(text: string): HookPhase {

@@ -1,14 +1,16 @@
 // `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
-import type { CloneRequestEvaluation, CloneService, Signer } from '../../../app/clone/clone-service.ts';
-import { formatInstant } from '../../../core/spec/kinds/request.ts';
+import type { CloneService } from '../../../app/clone/clone-service.ts';
+import { formatTitle, type RequestAction, signCommittedRequest } from '../../../app/clone/sign-request.ts';
+import { listWarnings } from '../../../app/clone/signing-warnings.ts';
 import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
 import { decodeUtf8, hashFileBytes } from '../../../core/trust/policy/policy-file.ts';
 import type { RequestEvaluation } from '../../../core/trust/request/request-evaluation.ts';
 import { parseRequestPath, requestPath } from '../../../core/trust/request/request-file.ts';
-import { findRequestRules, type RequestRules } from '../../../core/trust/request/request-rules.ts';
-import { type Command, type CommandContext, UsageError } from '../../command.ts';
+import { findRequestRules } from '../../../core/trust/request/request-rules.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command, CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import {
@@ -27,10 +29,6 @@ import {
   formatStatementResult,
   quoteFileText,
 } from '../../views/approval.ts';
-
-type RequestAction = 'approve' | 'reject' | 'withdraw' | 'request';
-
-const DAY_MS = 24 * 3_600_000;
 
 const defineSigningCommand = (
   action: RequestAction,
@@ -120,7 +118,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       ...formatApprovalRules(authority, rules),
       ...formatApprovals(before),
       formatDetailRow('you', formatSigner(signer)),
-      ...(await listWarnings(service, { word: action, id, signer, rules, before })).map(
+      ...(await listWarnings(service, { action, id, signer, rules, before })).map(
         (line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`,
       ),
     ].join('\n'),
@@ -140,49 +138,29 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   }
   await requireConfirmation(context, `${formatTitle(action, id)}?`);
 
-  const nowMs = service.nowMs();
-  const expiresMs = instantFlag(flags, 'expires', nowMs) ?? chooseExpiry(request.expires, nowMs, rules.maxLifetimeMs);
-  const { CloneService: Service } = await import('../../../app/clone/clone-service.ts');
-  const name = asTag ? `windlass/${action}/${id}/${Service.generateSuffix()}` : null;
-  const { oid } = await service.signStatement(authority, {
-    type: action,
+  const expiresMs = instantFlag(flags, 'expires', service.nowMs());
+  const { result, details } = await signCommittedRequest(service, authority, {
+    action,
+    id,
     subject,
-    policy: authority.policy.sha256,
+    request,
+    rules,
+    asTag,
+    reason,
     expiresMs,
-    title: formatTitle(action, id),
-    ...(reason === undefined ? {} : { body: `Reason: ${reason}` }),
-    ...(name === null ? {} : { tag: { name, commit: await findRequestCommit(service, authority, id, subject) } }),
   });
-  const after = await service.evaluate(authority, id);
-  if (after === null) throw new Error(`${requestPath(id)} is not in HEAD`);
-  const statement = { ...(await service.verifyRequestStatement(authority, action, oid, after)), tag: name };
-  if (json)
-    io.json({
-      id,
-      sha256: subject,
-      [name === null ? 'commit' : 'tag']: name ?? oid,
-      oid,
-      principal: statement.principal,
-      expires: formatInstant(expiresMs),
-      counts: statement.lacks === null,
-      lacks: statement.lacks,
-      state: after.state,
-      missing: after.missing,
-      mayStillSign: after.mayStillSign,
-    });
-  else io.print(name ?? oid);
+  const { statement, evaluation: after } = details;
+  if (json) io.json(result);
+  else io.print(statement.tag ?? statement.oid);
   io.log(
     [
       ...formatStatementResult(io.stderrPainter, statement),
       ...(statement.lacks === null ? formatState(after) : []),
-      ...(statement.lacks === null || statement.lacks.untilMs !== undefined ? [formatNextStep(name)] : []),
+      ...(statement.lacks === null || statement.lacks.untilMs !== undefined ? [formatNextStep(statement.tag)] : []),
     ].join('\n'),
   );
   return statement.lacks === null ? EXIT.done : EXIT.refused;
 }
-
-const formatTitle = (action: RequestAction, id: string): string =>
-  action === 'request' ? `Ask again for ${id}` : `${action[0]?.toUpperCase()}${action.slice(1)} ${id}`;
 
 const formatNextStep = (tag: string | null): string =>
   formatDetailRow('next', tag === null ? 'git push' : `git push origin refs/tags/${tag}`);
@@ -194,29 +172,6 @@ function formatState(evaluation: RequestEvaluation): readonly string[] {
   return [
     formatDetailRow('state', `${state}, according to this clone: ${AUTHORISATION_CODES[evaluation.reason].help}`),
   ];
-}
-
-/**
- * Returns the request's expiry, capped by the rule's maximum lifetime. For an expired request it returns one day from
- * now, so that the request can still be rejected.
- */
-function chooseExpiry(expires: string, nowMs: number, maxLifetimeMs: number): number {
-  const requestExpiryMs = Date.parse(expires);
-  const latestMs = nowMs + Math.floor(maxLifetimeMs / 1000) * 1000;
-  return requestExpiryMs > nowMs ? Math.min(requestExpiryMs, latestMs) : nowMs + DAY_MS;
-}
-
-/** Finds the commit that introduced HEAD's version of the request file. */
-async function findRequestCommit(
-  service: CloneService,
-  { commit }: CloneAuthority,
-  id: string,
-  subject: string,
-): Promise<string> {
-  const [lastChange] = await service.clone.listFileCommits(requestPath(id));
-  if (lastChange === undefined) return commit;
-  const file = await service.clone.file(lastChange, requestPath(id));
-  return file !== null && hashFileBytes(file.bytes) === subject ? lastChange : commit;
 }
 
 async function describeMissingRequest(
@@ -237,59 +192,4 @@ async function describeMissingRequest(
         : "git fetch, then git switch to the request's branch",
     ),
   ].join('\n');
-}
-
-async function listWarnings(
-  service: CloneService,
-  input: {
-    readonly word: RequestAction;
-    readonly id: string;
-    readonly signer: Signer;
-    readonly rules: RequestRules;
-    readonly before: CloneRequestEvaluation;
-  },
-): Promise<readonly string[]> {
-  const { word: action, id, signer, rules, before } = input;
-  const draft = await service.clone.readWorktreeFile(requestPath(id));
-  const isEdited = draft === null || Buffer.compare(draft, before.bytes) !== 0;
-  return [
-    ...(isEdited
-      ? ['the file in the work tree differs from HEAD; you are signing the committed version shown above']
-      : []),
-    ...(before.isFinal ? [] : before.doubts),
-    ...(before.state === 'refused' ? [`${before.reason}: ${AUTHORISATION_CODES[before.reason].help}`] : []),
-    ...listSignerWarnings(action, signer, rules, before),
-  ];
-}
-
-function listSignerWarnings(
-  action: RequestAction,
-  { signing, principal }: Signer,
-  { matching: matchingRules, requesters, approvers }: RequestRules,
-  before: RequestEvaluation,
-): readonly string[] {
-  if (signing.fingerprint === null) return [];
-  if (principal === null) return ['your key is not in the policy; this signature will not count'];
-  const requester = before.requester?.principal;
-  if (action === 'withdraw') {
-    const hasSigned = principal === requester || before.approvals.some((approval) => approval.principal === principal);
-    return hasSigned ? [] : [`${principal} neither made nor approved this request; this signature will not count`];
-  }
-  if (action === 'request') {
-    if (!requesters.includes(principal))
-      return [`${principal} is not a requester under this rule; this signature will not count`];
-    return requester === undefined
-      ? []
-      : [`${requester} already signed as the requester; a second signature has no effect`];
-  }
-  if (!approvers.includes(principal))
-    return [`${principal} is not an approver under this rule; this signature will not count`];
-  const maySelfApprove = matchingRules.some(
-    ({ rule }) => (rule.approvers ?? []).includes(principal) && rule.requesterMayApprove === true,
-  );
-  if (action === 'approve' && principal === requester && !maySelfApprove)
-    return [`${principal} made this request and the rule forbids self-approval; this signature will not count`];
-  if (action === 'approve' && before.approvals.some((approval) => approval.principal === principal))
-    return [`${principal} already approved this request; each approver counts once`];
-  return [];
 }

@@ -1,5 +1,7 @@
 // Builds request documents from arguments and flags. `readRequest` validates them afterwards.
-import { type Flags, listFlag, textFlag, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Flags, listFlag, textFlag } from '../../command.ts';
 
 type RequestDocument = Readonly<Record<string, unknown>>;
 

@@ -1,6 +1,7 @@
 // `windlass requests`: shows the state and signatures of requests, or the receipt of an executed one.
 
-import { type Command, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
 

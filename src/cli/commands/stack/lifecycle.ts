@@ -1,7 +1,8 @@
 // `windlass stack start|stop|restart|scale`: manual operations that the controller does not treat as drift.
 
 import { plural } from '../../../core/plural.ts';
-import { type Command, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 
 const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
   path: ['stack', action],

@@ -1,6 +1,7 @@
 // `windlass suspend`: pauses reconciliation of a stack until it is resumed.
 import { parseDuration } from '../../../core/spec/duration.ts';
-import { type Command, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, textFlag } from '../../command.ts';
 
 const MAX_REASON_LENGTH = 500;
 

@@ -1,5 +1,7 @@
 // `windlass unlock`: lists leases, or breaks one whose process has exited.
-import { type Command, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 import { formatTable } from '../../views/table.ts';
 
 export const command: Command = {

@@ -1,6 +1,7 @@
 // `windlass wait`: blocks until a condition of a stack is true.
 import { CONDITION_TYPES } from '../../../core/status/condition.ts';
-import { type Command, durationFlag, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, durationFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatStatus } from '../../views/status.ts';
 

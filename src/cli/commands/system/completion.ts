@@ -1,5 +1,7 @@
 // `windlass completion`: generates shell completion scripts from the command declarations.
-import { type Command, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 import { GLOBAL_FLAGS } from '../../help.ts';
 
 const SHELLS = ['bash', 'zsh', 'fish'];

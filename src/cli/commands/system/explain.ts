@@ -3,7 +3,8 @@ import { CAUSES } from '../../../core/diff/change.ts';
 import { FAULTS, type FaultCode } from '../../../core/fault.ts';
 import { findClosestMatch } from '../../../core/spec/suggest.ts';
 import { FAULT_REASONS } from '../../../core/status/fault-reason.ts';
-import { type Command, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 import { DIAGNOSTIC_DESCRIPTIONS, REASON_DESCRIPTIONS } from '../../explanations.ts';
 
 export const RETRY_DESCRIPTIONS = {

@@ -1,5 +1,7 @@
 // `windlass trust accept`: lets the operator accept rewritten history, or a signed tip above unsigned commits.
-import { type Command, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command } from '../../command.ts';
 
 export const accept: Command = {
   path: ['trust', 'accept'],

@@ -1,20 +1,11 @@
 // `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
 import { readFile } from 'node:fs/promises';
-import {
-  ANCHOR_PATH,
-  ANCHOR_PATTERNS,
-  type AnchorHint,
-  formatAnchorBlock,
-  formatAnchorHint,
-} from '../../../core/trust/anchor-hint.ts';
-import { policyPath, readPolicy } from '../../../core/trust/policy/policy-file.ts';
-import {
-  generateStarterPolicy,
-  needsSelfApproval,
-  parsePublicKeyFile,
-  type StarterAdmin,
-} from '../../../core/trust/policy/starter-policy.ts';
-import { type Command, countFlag, type Flags, listFlag, textFlag, UsageError } from '../../command.ts';
+import { commitFirstPolicy } from '../../../app/clone/first-policy.ts';
+import { ANCHOR_PATH, ANCHOR_PATTERNS, formatAnchorBlock } from '../../../core/trust/anchor-hint.ts';
+import { policyPath } from '../../../core/trust/policy/policy-file.ts';
+import { needsSelfApproval, parsePublicKeyFile, type StarterAdmin } from '../../../core/trust/policy/starter-policy.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, countFlag, type Flags, listFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, requireBranch } from '../../signing.ts';
 import { formatDetailRow } from '../../views/approval.ts';
@@ -50,46 +41,23 @@ export const init: Command = {
       throw new UsageError(`--threshold takes 1 to ${admins.length}, the number of admins, not ${threshold}`);
     const environment = textFlag(flags, 'environment') ?? 'production';
     const refName = textFlag(flags, 'ref') ?? 'main';
-    let ref = refName.startsWith('refs/') ? refName : `refs/heads/${refName}`;
+    const ref = refName.startsWith('refs/') ? refName : `refs/heads/${refName}`;
     if (!ANCHOR_PATTERNS.ref.test(ref)) throw new UsageError(`--ref ${refName} is not a valid branch`);
     if (!ANCHOR_PATTERNS.environment.test(environment))
       throw new UsageError('--environment takes 1 to 100 printable characters');
 
     const service = await openCloneService({ ...(clone ? { clone } : {}) });
-    const head = await service.requireHead();
-    requireBranch(head, 'git switch -c BRANCH');
-    const hasBranch = async (name: string): Promise<boolean> => !(await service.clone.canBranch(name));
-    if (flags['ref'] === undefined && !(await hasBranch('main')) && (await hasBranch('master')))
-      ref = 'refs/heads/master';
-    const path = policyPath(1);
-    const policyFiles = await service.clone.files(head.commit, 'trust/policy');
-    const [first] = policyFiles.map((file) => file.path);
-    if (first !== undefined)
-      throw new UsageError(
-        `the fleet already has a policy: ${first}\n  help     change it with: windlass trust policy new`,
-      );
-    const uncommitted = await service.clone.listDirtyPaths(['trust']);
-    if (uncommitted.length > 0)
-      throw new UsageError(`${uncommitted.join(', ')} differs from HEAD\n  help     commit or remove it first`);
-
-    const fleet = (await import('../../../app/clone/clone-service.ts')).CloneService.generateFleetId();
-    const text = Buffer.from(generateStarterPolicy({ fleet, admins, threshold }));
-    const { version, diagnostics } = readPolicy({ path, bytes: text });
-    if (version === null) throw Object.assign(new Error('the policy would not be valid'), { diagnostics });
-    const hint: AnchorHint = { fleet, ref, environment, genesis: head.commit, policy: version.sha256 };
-    const signing = await service.clone.signing();
-    const sign = signing.isWanted && signing.hasKey && (signing.format === 'ssh' || signing.format === 'openpgp');
-    const commit = await service.clone.commit({
-      message: `Begin the trust policy\n\nVersion 1 has the SHA-256 ${version.sha256}.\n`,
-      files: [
-        { path, bytes: text },
-        { path: ANCHOR_PATH, bytes: Buffer.from(formatAnchorHint(hint)) },
-      ],
-      sign,
+    requireBranch(await service.requireHead(), 'git switch -c BRANCH');
+    const result = await commitFirstPolicy(service, {
+      admins,
+      threshold,
+      environment,
+      ref: flags['ref'] === undefined ? undefined : ref,
     });
-
-    if (json) io.json({ commit, signed: sign, files: [path, ANCHOR_PATH], trust: { deploy: 'none', anchor: hint } });
-    else io.print(formatAnchorBlock(hint).trimEnd());
+    const { commit, signed: sign } = result;
+    const path = policyPath(1);
+    if (json) io.json(result);
+    else io.print(formatAnchorBlock(result.trust.anchor).trimEnd());
     io.log(`${path} and ${ANCHOR_PATH} are committed as ${commit.slice(0, 12)}${sign ? ', signed' : ', not signed'}`);
     if (needsSelfApproval(admins.length, threshold))
       io.log('with this few admins, requesters may approve their own requests; add more admins to prevent that');

@@ -1,19 +1,17 @@
 // `windlass trust policy`: drafts the next policy version, or signs it as an admin.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
-import type { CloneService } from '../../../app/clone/clone-service.ts';
+import { loadPolicyToSign, signPolicyVersion, writePolicyDraft } from '../../../app/clone/next-policy.ts';
 import { describePolicyRule, diffPolicies, type PolicyChange } from '../../../core/trust/policy/describe-policy.ts';
-import { draftNextPolicy } from '../../../core/trust/policy/next-policy.ts';
-import { type PolicyVersion, policyPath, readPolicy } from '../../../core/trust/policy/policy-file.ts';
+import { type PolicyVersion, policyPath } from '../../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../../core/trust/policy/policy-signers.ts';
-import { type Command, type CommandContext, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import type { Command, CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import type { Painter } from '../../io.ts';
 import { formatSigner, instantFlag, openCloneService, requireBranch, requireSigner } from '../../signing.ts';
 import { formatDetailRow, formatStatementResult } from '../../views/approval.ts';
-
-const DEFAULT_LIFETIME_MS = 90 * 24 * 3_600_000;
 
 export const policy: Command = {
   path: ['trust', 'policy'],
@@ -43,36 +41,20 @@ async function draftPolicy(context: CommandContext): Promise<number> {
   const { io, json } = context;
   const service = await openCloneService(context);
   const authority = await service.readAuthority();
-  const newest = await findNewestVersion(authority);
-  if (newest.version > authority.policy.version)
-    throw new UsageError(
-      `version ${newest.version} already exists and is not in effect yet\n  help     edit ${policyPath(newest.version)} if nobody has signed it, then: windlass trust policy sign ${newest.version}`,
-    );
-  const path = policyPath(newest.version + 1);
-  const text = draftNextPolicy(newest);
-  await service.clone.write(path, Buffer.from(text));
-  if (json) io.json({ path, version: newest.version + 1, previous: newest.sha256 });
+  const result = await writePolicyDraft(service, authority);
+  const { path } = result;
+  if (json) io.json(result);
   else io.print(path);
   io.log(
     [
       formatDetailRow('next', `edit ${path}: principals, admins, rules; leave version, previous and fleet as they are`),
       formatDetailRow(
         'then',
-        `windlass trust policy sign ${newest.version + 1}, by ${authority.policy.policy.admins.threshold} of ${authority.policy.policy.admins.members.join(', ')}`,
+        `windlass trust policy sign ${result.version}, by ${authority.policy.policy.admins.threshold} of ${authority.policy.policy.admins.members.join(', ')}`,
       ),
     ].join('\n'),
   );
   return EXIT.done;
-}
-
-async function findNewestVersion({ policyFiles, policy: effective }: CloneAuthority): Promise<PolicyVersion> {
-  const versions = policyFiles.flatMap((file) => readPolicy(file).version ?? []);
-  return versions.reduce((a, b) => (b.version > a.version ? b : a), effective);
-}
-
-interface PolicyToSign {
-  readonly version: PolicyVersion;
-  readonly isCommitted: boolean;
 }
 
 async function signPolicy(context: CommandContext, versionArg: string | undefined): Promise<number> {
@@ -83,21 +65,7 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   const authority = await service.readAuthority();
   const current = authority.policy;
   const number = versionArg === undefined ? current.version + 1 : Number(versionArg);
-  if (number <= current.version)
-    throw new UsageError(
-      `version ${number} ${number === 1 ? 'needs no signatures: the anchor pins it' : 'is already in effect'}`,
-    );
-  if (number > current.version + 1)
-    throw new UsageError(`sign version ${current.version + 1} first: version ${current.version} is in effect`);
-  const { version, isCommitted } = await findVersion(service, authority, number);
-  if (version.policy.previous !== current.sha256)
-    throw new UsageError(
-      `${policyPath(number)} does not follow version ${current.version}\n  help     previous must be ${current.sha256}`,
-    );
-  if (version.policy.fleet !== authority.hint.fleet)
-    throw new UsageError(
-      `${policyPath(number)} belongs to another fleet\n  help     fleet must be ${authority.hint.fleet}`,
-    );
+  const { version, isCommitted } = await loadPolicyToSign(service, authority, number);
   const tag = flags['tag'] === true;
   if (tag && !isCommitted) throw new UsageError('--tag needs the policy file to be committed; sign without --tag');
   if (!tag) requireBranch(authority, 'pass --tag');
@@ -133,59 +101,23 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   }
   await requireConfirmation(context, `Sign version ${number}?`);
 
-  const nowMs = service.nowMs();
-  const name = `windlass/policy/${number}/${(await import('../../../app/clone/clone-service.ts')).CloneService.generateSuffix()}`;
-  const policyCommit = tag
-    ? ((await service.clone.listFileCommits(policyPath(number)))[0] ?? authority.commit)
-    : authority.commit;
-  const { oid } = await service.signStatement(authority, {
-    type: 'policy',
-    subject: version.sha256,
-    policy: current.sha256,
-    expiresMs: instantFlag(flags, 'expires', nowMs) ?? nowMs + DEFAULT_LIFETIME_MS,
-    title: `Sign policy version ${number}`,
-    ...(isCommitted ? {} : { files: [{ path: policyPath(number), bytes: version.bytes }] }),
-    ...(tag ? { tag: { name, commit: policyCommit } } : {}),
+  const expiresMs = instantFlag(flags, 'expires', service.nowMs());
+  const { result: statement, details: after } = await signPolicyVersion(service, authority, {
+    version,
+    isCommitted,
+    tag,
+    expiresMs,
   });
-
-  const after = await service.readAuthority();
-  const isInEffect = after.policy.sha256 === version.sha256;
-  const statement = await verifySignature(service, authority, version, oid, tag ? name : null);
-  if (json)
-    io.json({
-      version: number,
-      sha256: version.sha256,
-      ...statement,
-      inEffect: isInEffect,
-      missing: isInEffect ? 0 : (after.drift?.missing ?? 0),
-      mayStillSign: isInEffect ? [] : (after.drift?.mayStillSign ?? []),
-    });
-  else io.print(oid);
+  if (json) io.json(statement);
+  else io.print(statement.oid);
   io.log(formatStatementResult(io.stderrPainter, statement).join('\n'));
-  if (isInEffect)
+  if (statement.inEffect)
     io.log(`version ${number} has all signatures; it takes effect once merged into ${authority.hint.ref}`);
   else if (after.drift?.reason === 'policy-unsigned')
     io.log(`version ${number} needs ${after.drift.missing} more of ${after.drift.mayStillSign.join(', ')} to sign`);
-  if (statement.lacks === null) io.log(formatDetailRow('next', tag ? `git push origin refs/tags/${name}` : 'git push'));
+  if (statement.lacks === null)
+    io.log(formatDetailRow('next', tag ? `git push origin refs/tags/${statement.tag}` : 'git push'));
   return statement.lacks === null ? EXIT.done : EXIT.refused;
-}
-
-/** Reads the policy version from HEAD, or else from the work tree. A draft is committed with the signature. */
-async function findVersion(service: CloneService, authority: CloneAuthority, number: number): Promise<PolicyToSign> {
-  const path = policyPath(number);
-  const committed = authority.policyFiles.find((file) => file.path === path);
-  const drafted = await service.clone.readWorktreeFile(path);
-  if (committed === undefined && drafted === null)
-    throw new UsageError(
-      `nothing to sign: version ${number - 1} is in effect and ${path} does not exist\n  help     windlass trust policy new`,
-    );
-  if (committed !== undefined && (drafted === null || Buffer.compare(committed.bytes, drafted) !== 0))
-    throw new UsageError(
-      `${path} has uncommitted changes, and only the committed version can be signed\n  help     git restore ${path}; or, if nobody has signed it yet, git commit ${path}`,
-    );
-  const { version, diagnostics } = readPolicy({ path, bytes: committed?.bytes ?? drafted ?? new Uint8Array() });
-  if (version === null) throw Object.assign(new Error('the policy is not valid'), { diagnostics });
-  return { version, isCommitted: committed !== undefined };
 }
 
 function warnIfNotAdmin(
@@ -206,17 +138,6 @@ function warnIfNotAdmin(
     return;
   }
   io.log(`${io.stderrPainter.paint('yellow', 'warning')}: ${principal} is not an admin; this signature will not count`);
-}
-
-async function verifySignature(
-  service: CloneService,
-  authority: CloneAuthority,
-  next: PolicyVersion,
-  oid: string,
-  tag: string | null,
-) {
-  const statement = await service.verifyPolicySignature(authority, next, oid);
-  return { ...statement, tag };
 }
 
 function formatChange(io: Painter, { sign: mark, text }: PolicyChange): string {

@@ -1,5 +1,7 @@
 // `windlass vault set`: stores a secret. The value is never an argument, because other users can see those.
-import { type Command, textFlag, UsageError } from '../../command.ts';
+
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { readBounded } from '../../read-bounded.ts';
 import { readScopeFlag, SCOPE_FLAG } from './vault.ts';

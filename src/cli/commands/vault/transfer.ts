@@ -1,7 +1,8 @@
 // `windlass vault export|import`: transfer all secrets between vaults in an age-encrypted file.
 import { writeFile } from 'node:fs/promises';
 import { plural } from '../../../core/plural.ts';
-import { type Command, listFlag, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, listFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { readBounded } from '../../read-bounded.ts';
 

@@ -2,7 +2,8 @@
 
 import type { SecretName } from '../../../app/vault/access.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
-import { type Command, type Flag, type Flags, textFlag, UsageError } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, type Flag, type Flags, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatTable } from '../../views/table.ts';

@@ -1,0 +1,165 @@
+// Drafts a new request, checks it against the policy, and commits it with a signature.
+
+import { formatInstant, getRequestOperation } from '../../core/spec/kinds/request.ts';
+import { stringifyDocument } from '../../core/spec/yaml.ts';
+import { getMinDelayMs } from '../../core/trust/policy/policy-rule.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { parseRequestPath, type RequestFile, readRequest, requestPath } from '../../core/trust/request/request-file.ts';
+import { findRequestRules, type RequestRules } from '../../core/trust/request/request-rules.ts';
+import { UsageError } from '../../core/usage-error.ts';
+import type { Detailed } from '../call.ts';
+import type { CloneAuthority } from './authority.ts';
+import type { CloneService, Signer, StatementResult } from './clone-service.ts';
+import type { SignedStatement } from './sign-request.ts';
+
+const DEFAULT_LIFETIME_MS = 7 * 24 * 3_600_000;
+
+export interface RequestOptions {
+  readonly id: string | undefined;
+  readonly notBefore: number | undefined;
+  readonly expiresMs: number | undefined;
+}
+
+export interface RequestDraft {
+  readonly file: RequestFile;
+  readonly bytes: Uint8Array;
+  readonly rules: RequestRules;
+}
+
+export async function buildRequestFile(
+  service: CloneService,
+  authority: CloneAuthority,
+  document: Readonly<Record<string, unknown>>,
+  options: RequestOptions,
+): Promise<RequestDraft> {
+  const { notBefore, expiresMs: explicitExpiryMs } = options;
+  const nowMs = service.nowMs();
+  const id = options.id ?? generateRequestId(service, document, nowMs);
+  const path = requestPath(id);
+  if (parseRequestPath(path) === null)
+    throw new UsageError(`--id ${id} is not a valid ID: use at most 63 lower-case letters, digits, - and _`);
+  const serialize = (expiresMs: number) => {
+    const bytes = Buffer.from(
+      stringifyDocument({
+        ...document,
+        ...(notBefore === undefined ? {} : { notBefore: formatInstant(notBefore) }),
+        expires: formatInstant(expiresMs),
+      }),
+    );
+    const { file, diagnostics } = readRequest(path, bytes);
+    if (file === null) throw Object.assign(new Error('the request is not valid'), { diagnostics });
+    return { file, bytes, rules: findRequestRules(file.request, authority.policy, authority.anchor.maxLifetimeMs) };
+  };
+  let draft = serialize(explicitExpiryMs ?? nowMs + DEFAULT_LIFETIME_MS);
+  // The default expiry is shortened to fit the policy. An explicit --expires is never changed.
+  if (
+    explicitExpiryMs === undefined &&
+    draft.rules.maxLifetimeMs < DEFAULT_LIFETIME_MS &&
+    draft.rules.maxLifetimeMs >= 1000
+  )
+    draft = serialize(nowMs + Math.floor(draft.rules.maxLifetimeMs / 1000) * 1000);
+  const exists =
+    (await service.clone.file(authority.commit, path)) !== null ||
+    (await service.clone.readWorktreeFile(path)) !== null;
+  if (exists)
+    throw new UsageError(`${path} already exists, and requests cannot be changed\n  help     choose another --id`);
+  // Signatures identify a request by its content, so of two identical files (created in the same second) neither runs.
+  const duplicate = (await service.clone.files(authority.commit, 'requests')).find(
+    (file) => parseRequestPath(file.path) !== null && Buffer.compare(file.bytes, draft.bytes) === 0,
+  );
+  if (duplicate !== undefined)
+    throw new UsageError(
+      `${duplicate.path} has identical content, and neither of two identical requests would run\n  help     see windlass requests ${parseRequestPath(duplicate.path)}; to create a second request, change --reason`,
+    );
+  return draft;
+}
+
+function generateRequestId(service: CloneService, document: Readonly<Record<string, unknown>>, nowMs: number): string {
+  const stack = typeof document['stack'] === 'string' ? document['stack'] : 'group';
+  const kind = String(document['kind']).toLowerCase();
+  const suffix = `${new Date(nowMs).toISOString().slice(0, 10).replaceAll('-', '')}-${service.generateSuffix()}`;
+  return `${kind}-${stack
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '-')
+    .slice(0, 62 - kind.length - suffix.length - 1)}-${suffix}`;
+}
+
+export function listWarnings(
+  rules: RequestRules,
+  { signing, principal }: Signer,
+  lifetimeMs: number,
+): readonly string[] {
+  const tooSlow = rules.matching.filter(({ rule }) => getMinDelayMs(rule) >= lifetimeMs);
+  return [
+    ...tooSlow.map(
+      ({ index, rule }) =>
+        `rule ${index + 1} waits ${rule.minDelay} after the last approval, but this request expires before then`,
+    ),
+    ...(signing.fingerprint === null ? [] : listSignerWarnings(rules, principal)),
+  ];
+}
+
+function listSignerWarnings(rules: RequestRules, principal: string | null): readonly string[] {
+  if (principal === null) return ['your key is not in the policy; the request will be refused'];
+  if (rules.unmatchedStacks.length > 0) return [];
+  if (!rules.requesters.includes(principal))
+    return [`${principal} is not a requester under this rule; the request will be refused`];
+  const unsatisfiable = rules.matching.filter(({ rule }) => {
+    const others = (rule.approvers ?? []).filter((name) => rule.requesterMayApprove === true || name !== principal);
+    return others.length < (rule.threshold ?? 0);
+  });
+  return unsatisfiable.map(
+    ({ index }) =>
+      `rule ${index + 1} requires more approvals than the other approvers can give; another requester must make this request`,
+  );
+}
+
+export interface NewRequestResult
+  extends Pick<StatementResult, 'principal' | 'lacks'>,
+    Pick<RequestEvaluation, 'missing' | 'mayStillSign'> {
+  readonly id: string;
+  readonly path: string;
+  readonly sha256: string;
+  readonly commit: string;
+  readonly counts: boolean;
+}
+
+/** Commits on the current branch if `branch` is null, and otherwise creates that branch. */
+export async function commitRequest(
+  service: CloneService,
+  authority: CloneAuthority,
+  { file, bytes }: RequestDraft,
+  { reason, branch }: { readonly reason: string; readonly branch: string | null },
+): Promise<Detailed<NewRequestResult, SignedStatement>> {
+  const { request } = file;
+  const path = requestPath(file.id);
+  const stacks = 'stack' in request ? request.stack : request.stacks.join(', ');
+  const { oid } = await service.signStatement(authority, {
+    type: 'request',
+    subject: file.sha256,
+    policy: authority.policy.sha256,
+    expiresMs: file.expiresMs,
+    title: `Ask for ${getRequestOperation(request)} of ${stacks}`.slice(0, 200),
+    body: `Reason: ${reason}`,
+    files: [{ path, bytes }],
+    ...(branch === null ? {} : { branch }),
+  });
+  const evaluation = await service.evaluate(authority, file.id);
+  if (evaluation === null) throw new Error(`${path} is not in HEAD`);
+  const statement = { ...(await service.verifyRequestStatement(authority, 'request', oid, evaluation)), tag: null };
+
+  return {
+    result: {
+      id: file.id,
+      path,
+      sha256: file.sha256,
+      commit: oid,
+      principal: statement.principal,
+      counts: statement.lacks === null,
+      lacks: statement.lacks,
+      missing: evaluation.missing,
+      mayStillSign: evaluation.mayStillSign,
+    },
+    details: { statement, evaluation },
+  };
+}
