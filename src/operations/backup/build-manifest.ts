@@ -4,7 +4,7 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
-import type { App } from '../../core/spec/kinds/app.ts';
+import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { Backup, Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { isSecretScheme, parseMint, parseRef } from '../../core/spec/ref.ts';
@@ -164,7 +164,7 @@ function findMintExpressions(
   const expressions = new Map<string, string>();
   const synthetic = state.archive.syntheticCommits.get(snapshot.revision.commit);
   if (synthetic === null) return expressions;
-  const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<App>).vars ?? {}) : {};
+  const declared = stack.layout.kind === 'app' ? ((stack.layout.app.spec as Partial<AppSpec>).vars ?? {}) : {};
   for (const [name, value] of Object.entries(stack.vars)) {
     if (value !== `ref+vault://stack/${stack.name}/${name}`) continue;
     const variable = declared[name];

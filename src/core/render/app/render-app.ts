@@ -1,7 +1,7 @@
 // Renders an app stack into one Compose file. Secrets become tokens, and errors are returned as diagnostics.
 
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../../spec/diagnostic.ts';
-import type { App } from '../../spec/kinds/app.ts';
+import type { AppSpec } from '../../spec/kinds/app.ts';
 import { checkBackupReferences } from '../../spec/kinds/backup.ts';
 import { type Extension, parseServiceExtension } from '../../spec/load/compose/scan.ts';
 import type { LoadedApp, LoadedStack } from '../../spec/loaded.ts';
@@ -155,7 +155,7 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
   }
   const merged = mergeOwners(owners);
   for (const error of merged.errors) collector.error('OWNER_INVALID', template, error.summary, error.detail);
-  const spec = app.spec as unknown as App;
+  const spec = app.spec as unknown as AppSpec;
   const appFile: Place = { file: `${app.directory}/app.yaml`, line: 0, column: 0 };
   collector.services(appFile, Object.keys(spec.ports ?? {}), names, '`ports`');
   collector.services(stack.place, Object.keys(stack.ports), names, '`ports`');

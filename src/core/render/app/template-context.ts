@@ -1,5 +1,5 @@
 // Builds the values that an app template can use: stack, app, vars, plugs and version. Secrets appear only as tokens.
-import type { App } from '../../spec/kinds/app.ts';
+import type { AppSpec } from '../../spec/kinds/app.ts';
 import type { LoadedStack } from '../../spec/loaded.ts';
 import { isSecretScheme, type MintPolicy, parseMint, parseRef } from '../../spec/ref.ts';
 import { encodeToken } from '../secrets/token.ts';
@@ -125,7 +125,7 @@ export function buildTemplateContext(
 ): Record<string, unknown> {
   if (stack.layout.kind !== 'app') throw new Error(`the stack ${stack.name} has no app to render`);
   const { app } = stack.layout;
-  const spec = app.spec as unknown as App;
+  const spec = app.spec as unknown as AppSpec;
   const vars = Object.fromEntries(
     Object.entries(stack.vars).map(([name, value]) => [name, tokenizeValue(value, name, stack, reader, tokenizer)]),
   );
@@ -158,7 +158,8 @@ function renderProvidedValues(
   depth: number,
 ): Record<string, unknown> | null {
   const provider = fleet.get(name);
-  const provides = provider?.layout.kind === 'app' ? (provider.layout.app.spec as unknown as App).provides : undefined;
+  const provides =
+    provider?.layout.kind === 'app' ? (provider.layout.app.spec as unknown as AppSpec).provides : undefined;
   const values = provides?.[interfaceName];
   if (!provider || !values || depth >= MAX_PROVIDER_DEPTH) {
     errors.push({

@@ -43,7 +43,7 @@ const Version = Type.String({
   description: 'a version, quoted, such as "26.0"',
 });
 
-export const App = Type.Object(
+export const AppSpec = Type.Object(
   {
     ...documentHeader('App'),
     name: Type.Optional(Name),
@@ -74,5 +74,5 @@ export const App = Type.Object(
     description: 'A catalog entry that stacks instantiate.',
   },
 );
-export type App = Static<typeof App>;
+export type AppSpec = Static<typeof AppSpec>;
 export { Version };

@@ -1,6 +1,6 @@
 // All document kinds. Each kind's schema defines its TypeScript type, its validation and its published JSON Schema.
 import type { TSchema } from 'typebox';
-import { App } from './app.ts';
+import { AppSpec } from './app.ts';
 import { Backup } from './backup.ts';
 import { Controller } from './controller.ts';
 import { Fleet } from './fleet.ts';
@@ -12,7 +12,7 @@ import { Stack } from './stack.ts';
 export const KINDS = {
   Fleet,
   Stack,
-  App,
+  App: AppSpec,
   Job,
   Backup,
   Controller,
@@ -28,7 +28,7 @@ export type Kind = keyof typeof KINDS;
 export interface DocumentByKind {
   readonly Fleet: Fleet;
   readonly Stack: Stack;
-  readonly App: App;
+  readonly App: AppSpec;
   readonly Job: Job;
   readonly Backup: Backup;
   readonly Controller: Controller;

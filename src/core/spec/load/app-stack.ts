@@ -1,7 +1,7 @@
 // Validates a stack that is an instance of an app.
 
 import type { Diagnostic, Place } from '../diagnostic.ts';
-import type { App } from '../kinds/app.ts';
+import type { AppSpec } from '../kinds/app.ts';
 import { PHASES } from '../kinds/hooks.ts';
 import type { Layout, LoadedStack } from '../loaded.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
@@ -118,7 +118,7 @@ export function buildAppStack(
 /** The stack's values win over the fleet's, and those over the app's defaults. Fleet variables that the app does not declare are left out. */
 function resolveVars(
   appName: string,
-  spec: App,
+  spec: AppSpec,
   document: Document<'Stack'>,
   fleet: Document<'Fleet'> | null,
   diagnostics: Diagnostic[],
@@ -174,7 +174,7 @@ function resolveVars(
   return vars;
 }
 
-function checkPlugs(appName: string, spec: App, document: Document<'Stack'>): Diagnostic[] {
+function checkPlugs(appName: string, spec: AppSpec, document: Document<'Stack'>): Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
   const error = reporter(diagnostics);
   const integrate = document.value?.integrate ?? {};

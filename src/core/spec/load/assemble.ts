@@ -1,7 +1,7 @@
 // Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
 import { formatCycle, sortIntoLayers } from '../../plan/layers.ts';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../diagnostic.ts';
-import type { App } from '../kinds/app.ts';
+import type { AppSpec } from '../kinds/app.ts';
 import type { LoadedFleet, LoadedStack } from '../loaded.ts';
 import { didYouMean, formatNameList } from '../suggest.ts';
 import type { Path } from '../yaml.ts';
@@ -129,8 +129,8 @@ function checkDependencies(
     // A broken provider is not an error of this stack, which waits for it at deploy time.
     const other = stacks.get(provider);
     if (!other || plug === undefined || stack.layout.kind !== 'app' || provider === stack.name) continue;
-    const wanted = (stack.layout.app.spec as App).plugs?.[plug]?.interface;
-    const provided = other.layout.kind === 'app' ? Object.keys((other.layout.app.spec as App).provides ?? {}) : [];
+    const wanted = (stack.layout.app.spec as AppSpec).plugs?.[plug]?.interface;
+    const provided = other.layout.kind === 'app' ? Object.keys((other.layout.app.spec as AppSpec).provides ?? {}) : [];
     if (wanted !== undefined && !provided.includes(wanted))
       error(
         'INTERFACE_NOT_PROVIDED',

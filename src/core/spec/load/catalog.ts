@@ -2,7 +2,7 @@
 import type { TreeEntry } from '../../state/listing.ts';
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../diagnostic.ts';
 import { matchGlobs } from '../glob.ts';
-import type { App } from '../kinds/app.ts';
+import type { AppSpec } from '../kinds/app.ts';
 import { checkBackupReferences } from '../kinds/backup.ts';
 import type { Job } from '../kinds/job.ts';
 import type { Kind } from '../kinds/registry.ts';
@@ -21,7 +21,7 @@ export interface CatalogApp {
   readonly name: string;
   /** Null if the app has errors. */
   readonly app: LoadedApp | null;
-  readonly spec: App | null;
+  readonly spec: AppSpec | null;
   /** The entries under files/ that are copied into the project folder. */
   readonly files: readonly TreeEntry[];
   readonly jobs: ReadonlyMap<string, Job>;
