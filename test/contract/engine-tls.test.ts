@@ -10,7 +10,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import { RealClock } from '../../src/adapters/clock/real-clock.ts';
 import { openLocalNode } from '../../src/bootstrap/node.ts';
 import { loadSettings } from '../../src/bootstrap/settings/load.ts';
-import { UsageError } from '../../src/cli/command.ts';
+import { UsageError } from '../../src/core/usage-error.ts';
 import type { NodePorts } from '../../src/ports/node.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'wlt-tls-'));

@@ -1,7 +1,7 @@
 // Parses the node settings of windlass.yaml.
 import { resolve } from 'node:path';
-import { UsageError } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 
 export function parseNodes(config: Controller | null): NonNullable<DependencyOptions['nodes']> {
