@@ -7,7 +7,10 @@ import type { Observer } from '../engine/observer.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { fenceDependencies } from '../operations/fenced-ports.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { ControllerLease } from '../state/controller-lease.ts';
+import { runUnderOnly } from '../state/lease-scope.ts';
 import { ActiveDeploys } from './active-deploys.ts';
 import { ActiveRevision } from './active-revision.ts';
 import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
@@ -45,6 +48,9 @@ const MAX_IN_FLIGHT = 64;
 const HEARTBEAT_MS = 5_000;
 
 export class Controller {
+  /** Aborts with a LOCK_HELD fault when another controller takes over. All work is aborted; call `stop` next. */
+  readonly replaced: AbortSignal;
+  readonly #lease: ControllerLease;
   readonly #options: ControllerOptions;
   readonly #scope: ControllerScope;
   readonly #monitor: NodeMonitor;
@@ -58,19 +64,27 @@ export class Controller {
   readonly #drills: DrillSchedule;
   readonly #stop = new AbortController();
   readonly #abort = new AbortController();
+  readonly #stopped = new AbortController();
   readonly #loops: Promise<unknown>[] = [];
   readonly #closers: (() => Promise<void>)[] = [];
 
   constructor(options: ControllerOptions) {
     this.#options = options;
-    const { deps, log, progress } = options;
+    const { log, progress } = options;
+    const deps = fenceDependencies(options.deps);
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    this.#lease = new ControllerLease(deps);
+    this.replaced = this.#lease.lost;
+    this.replaced.addEventListener('abort', () => {
+      this.#stop.abort(this.replaced.reason);
+      this.#abort.abort(this.replaced.reason);
+    });
     const queue = new Queue({
       clock: deps.clock,
       concurrency: MAX_IN_FLIGHT,
       delayMs: backoffMs,
-      work: (stack, triggers) => this.#processStack(stack, triggers),
+      work: (stack, triggers) => runUnderOnly(this.#lease, () => this.#processStack(stack, triggers)),
       onIdle: (stack) => this.#stacks.releaseDependents(stack),
       onError: (stack, error) => this.#scope.reporter.logError(stack, String(error)),
     });
@@ -100,7 +114,27 @@ export class Controller {
 
   /** Starts the watches, and resolves after the first fetch and resync. */
   async start(): Promise<void> {
-    const { source, clock, state, settings, archives } = this.#scope.deps;
+    this.#lease.acquire();
+    void this.#renewLeaseUntilStopped();
+    await runUnderOnly(this.#lease, () => this.#startLoops());
+  }
+
+  /** Also covers startup recovery and a graceful shutdown, which can both take minutes. */
+  async #renewLeaseUntilStopped(): Promise<void> {
+    const { deps, reporter } = this.#scope;
+    const signal = AbortSignal.any([this.#stopped.signal, this.replaced]);
+    while (!signal.aborted) {
+      try {
+        await deps.clock.sleep(HEARTBEAT_MS, signal, true);
+        this.#lease.renew();
+      } catch (error) {
+        if (!signal.aborted) reporter.logInternalError('writing the heartbeat', error);
+      }
+    }
+  }
+
+  async #startLoops(): Promise<void> {
+    const { source, clock, archives } = this.#scope.deps;
     await this.#recovery.start();
     await this.#drills.cleanUp();
     const gitDir = source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
@@ -121,20 +155,7 @@ export class Controller {
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(this.#getSnapshotIfReachable())),
-    );
-    const sinceMs = clock.nowMs();
-    const writeHeartbeat = (): void =>
-      state.controller.heartbeat.put({ owner: settings.owner, sinceMs, beatMs: clock.nowMs() });
-    writeHeartbeat();
-    this.#loops.push(
-      poll(clock, HEARTBEAT_MS, signal, async () => {
-        try {
-          writeHeartbeat();
-        } catch (error) {
-          this.#scope.reporter.logInternalError('writing the heartbeat', error);
-        }
-        this.#recovery.recoverInterruptedWork();
-      }),
+      poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
     );
     await this.refresh('start');
   }
@@ -147,7 +168,8 @@ export class Controller {
     for (const close of this.#closers) await close();
     await this.#scope.queue.close();
     await Promise.allSettled([...this.#loops, this.#recovery.idle(), this.#source.idle(), this.#resync.idle()]);
-    this.#scope.deps.state.controller.heartbeat.delete();
+    this.#stopped.abort();
+    this.#lease.release();
   }
 
   abort(): void {
@@ -156,12 +178,12 @@ export class Controller {
 
   /** Fetches the source, and resyncs if the tip moved. */
   refresh(trigger: string): Promise<void> {
-    return this.#source.refresh(trigger);
+    return runUnderOnly(this.#lease, () => this.#source.refresh(trigger));
   }
 
   /** Evaluates all stacks and queues those that need work. */
   resync(trigger: string, inspectAll = false): Promise<void> {
-    return this.#resync.run(trigger, inspectAll);
+    return runUnderOnly(this.#lease, () => this.#resync.run(trigger, inspectAll));
   }
 
   async #processStack(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {

@@ -19,6 +19,9 @@ export const listCurrentLeases = (): readonly LeaseGuard[] => scope.getStore() ?
 export const runUnderLeases = <T>(leases: readonly LeaseGuard[], work: () => T): T =>
   scope.run([...new Set([...listCurrentLeases(), ...leases])], work);
 
+/** Starts independent work, which must not inherit the leases of the operation that happened to trigger it. */
+export const runUnderOnly = <T>(lease: LeaseGuard, work: () => T): T => scope.run([lease], work);
+
 /** Lets an operation report its own end after losing a lease. `work` must change nothing that the next holder uses. */
 export const runUnfenced = <T>(work: () => T): T => scope.run([], work);
 

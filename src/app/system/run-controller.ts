@@ -1,4 +1,5 @@
 // Runs the controller in this process.
+import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
@@ -12,7 +13,7 @@ export interface ControllerInput {
   readonly intervalMs: number;
 }
 
-/** Streams its log until the call is stopped. Throws LOCK_HELD if the state directory already has a controller. */
+/** Streams its log until the call is stopped. Throws LOCK_HELD if the state directory has or gets another controller. */
 export async function runController(
   ctx: OperationContext,
   input: ControllerInput,
@@ -41,9 +42,10 @@ export async function runController(
   const abortWork = (): void => controller.abort();
   signal.addEventListener('abort', abortWork, { once: true });
   if (signal.aborted) abortWork();
-  if (!stop.aborted)
-    await new Promise<void>((resolve) => stop.addEventListener('abort', () => resolve(), { once: true }));
-  info('stopping after running work finishes; signal again to stop immediately');
+  const ended = AbortSignal.any([stop, controller.replaced]);
+  if (!ended.aborted) await once(ended, 'abort');
+  if (stop.aborted) info('stopping after running work finishes; signal again to stop immediately');
   await controller.stop();
+  controller.replaced.throwIfAborted();
   info('stopped; `windlass run` resumes any unfinished work');
 }
