@@ -52,7 +52,7 @@ export interface DeployRun {
 export const createSupersededFault = (message = 'superseded by a newer revision'): Fault =>
   new Fault('CANCELLED', message, { data: { outcome: 'superseded' } });
 
-const evaluationKey = planKey<EvaluatedStack>('judged');
+const evaluationKey = planKey<EvaluatedStack>('evaluated');
 
 /** Replaces the stack's evaluation for the rest of the run. */
 export function setEvaluation(run: DeployRun, ctx: Pick<StepContext, 'cache'>, evaluated: EvaluatedStack): void {

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan, type PlanView } from '../../../src/app/deployments/plan.ts';
 import { previewPrune, pruneStacks } from '../../../src/app/deployments/prune.ts';
+import { reconcileNow } from '../../../src/app/deployments/reconcile.ts';
 import { updateBlockedStatuses } from '../../../src/app/deployments/record-status.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
@@ -49,10 +50,11 @@ describe('a closed deploy window', () => {
   });
 
   it('delays the stack and its dependents until it opens', async () => {
-    const { waiting } = await apply({ obeysWindows: true });
+    const call = { signal, stop: signal, trigger: 'cli', note: () => {}, onPreview: () => {} };
+    const { details } = await sim.run(reconcileNow(sim.ctx, { wait: false, timeoutMs: 1_000 }, call));
     expect(listDeployed()).toEqual(['other']);
     expect(condition('db', 'Ready')?.reason).toBe('OutsideWindow');
-    expect(waiting.get('admin')).toEqual({ kind: 'waiting', provider: 'blog' });
+    expect(details?.view.waiting.get('admin')).toEqual({ kind: 'waiting', provider: 'blog' });
     await sim.clock.advance(12 * 3_600_000);
     await apply({ obeysWindows: true });
     expect(listDeployed()).toEqual(['admin', 'blog', 'db', 'other']);

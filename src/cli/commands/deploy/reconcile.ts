@@ -36,7 +36,7 @@ export const command: Command = {
       onPreview: (plan) => io.log(formatPlan(io.stderrPainter, plan)),
     });
     if (json) io.json(result);
-    if (details) return reportLocalReconcile(io, details);
+    if (details) return reportLocalReconcile(io, details, input.wait);
     if (!('ready' in result)) return EXIT.done;
     if (!json) for (const name of result.ready) io.print(`${name}: Ready`);
     for (const name of result.notReady) io.log(`${name} is not Ready; run \`windlass get ${name}\` for the reason`);
@@ -44,12 +44,14 @@ export const command: Command = {
   },
 };
 
-function reportLocalReconcile(io: Io, { view, failures, readyRequests }: LocalReconcile): number {
+function reportLocalReconcile(io: Io, { view, failures, readyRequests }: LocalReconcile, wait: boolean): number {
   for (const [stack, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack }));
   if (readyRequests instanceof Fault)
     io.log(`cannot evaluate requests:\n${formatFault(io.stderrPainter, readyRequests)}`);
   else if (readyRequests.length > 0)
     io.log(`requests ready but not executed: ${readyRequests.join(', ')}; only \`windlass run\` executes requests`);
   const [first] = failures.values();
-  return first ? toExitCode(first) : getApplyExitCode(view);
+  if (first) return toExitCode(first);
+  // No controller will deploy a waiting stack later, so it cannot become Ready.
+  return wait && view.waiting.size > 0 ? EXIT.failed : getApplyExitCode(view);
 }
