@@ -60,8 +60,10 @@ export class OperationContext {
     return this.forStack(placement).node.runtime(placement.runtime);
   }
 
-  /** A name stands for the stack where it is deployed, or on this node if it is not deployed. */
+  /** Looks a name up in the inventory. A stack that is not in it belongs to this node. */
   #locate(stack: string | Placement): Placement {
-    return typeof stack === 'string' ? (this.deps.store.applied(stack) ?? { node: this.node.name }) : stack;
+    if (typeof stack !== 'string') return stack;
+    const { store, state } = this.deps;
+    return store.applied(stack) ?? state.stack.installing.get(stack) ?? { node: this.node.name };
   }
 }

@@ -23,7 +23,11 @@ export async function resolveFiles(
   { stack, side, paths }: ResolveFilesInput,
   { stop }: Call,
 ): Promise<ResolveFilesResult> {
-  const files = await resolveConflicts(ctx.deps, await evaluateStack(ctx, stack), { side, paths, signal: stop });
+  const files = await resolveConflicts(ctx.forStack(stack).deps, await evaluateStack(ctx, stack), {
+    side,
+    paths,
+    signal: stop,
+  });
   if (files.length > 0) await notifyController(ctx, stack, true);
   return { stack, files };
 }

@@ -1,8 +1,10 @@
 // Starts, stops, restarts and scales stacks manually.
+
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { type ScaledService, scaleStack } from '../../operations/lifecycle/scale.ts';
+import { scaleStack } from '../../operations/lifecycle/scale.ts';
 import { type LifecycleAction, runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
+import type { ScaledService } from '../../operations/runtime/stack-runtime.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireEvaluation } from '../deployments/diff.ts';
 import { createPlan } from '../deployments/plan.ts';

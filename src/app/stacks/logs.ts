@@ -25,7 +25,8 @@ export async function streamLogs(
   { stop, onItem }: StreamCall<ContainerLogLine>,
 ): Promise<void> {
   const options = { tail, follow, signal: stop };
-  const index = await ctx.observer.observe('known');
+  const { engine, observer } = ctx.forStack(stack).node;
+  const index = await observer.observe('known');
   const containers = (index.containers.get(stack) ?? []).filter(
     (container) => service === undefined || container.service === service,
   );
@@ -38,7 +39,7 @@ export async function streamLogs(
   await Promise.all(
     containers.map(async (container) => {
       try {
-        for await (const line of ctx.deps.engine.logs(container.id, options))
+        for await (const line of engine.logs(container.id, options))
           onItem({ container: container.name, line: line.text });
       } catch (error) {
         if (!options.signal.aborted) throw error;

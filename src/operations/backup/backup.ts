@@ -56,7 +56,8 @@ export const createBackupAction =
   };
 
 /** Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. */
-export async function backup(ctx: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
+export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
+  const ctx = parent.forStack(stack);
   const { deps } = ctx;
   const applied = deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);

@@ -109,11 +109,12 @@ export async function withQuiesceRecord(
  * containers.
  */
 export async function unquiesceStack(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   signal: AbortSignal,
   move?: string,
 ): Promise<void> {
+  const ctx = parent.forStack(stack);
   const { state, engine: runtime } = ctx.deps;
   const moving = getActiveMove(ctx, stack);
   if (moving !== null && moving !== move) return;

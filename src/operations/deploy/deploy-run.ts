@@ -70,10 +70,8 @@ export async function getEvaluation(
   if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
   const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
-  const evaluated = await run.ctx.evaluator.reevaluate(
-    planned,
-    await run.ctx.observer.observe([planned.resolved.desired.project]),
-  );
+  const { evaluator, observer } = run.ctx.forStack(planned.stack);
+  const evaluated = await evaluator.reevaluate(planned, await observer.observe([planned.resolved.desired.project]));
   ctx.cache.set(key, evaluated);
   return evaluated;
 }

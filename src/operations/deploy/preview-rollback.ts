@@ -22,10 +22,11 @@ export interface RollbackPreview {
 
 /** Throws NOT_FOUND if there is no revision to roll back to. */
 export async function previewRollback(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   to: string | undefined,
 ): Promise<RollbackPreview> {
+  const ctx = parent.forStack(stack);
   const { store, source } = ctx.deps;
   const from = await ctx.reader.read(await source.fetch());
   const target = to ?? (await findRollbackTarget(ctx, stack, from));

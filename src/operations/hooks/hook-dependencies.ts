@@ -25,10 +25,11 @@ import { isOneShot } from './validate-references.ts';
  * containers, but they create nothing from that commit and start no jobs.
  */
 export function createRestoreOnlyDeps(
-  ctx: OperationContext,
+  parent: OperationContext,
   { run, captured }: HookState,
   note: HookDeps['note'],
 ): HookDeps {
+  const ctx = parent.forStack(run.stack);
   const { clock, state, engine: runtime, jobs: oneShots, redact } = ctx.deps;
   const deployed = listInventory(ctx.deps).find((applied) => applied.stack === run.stack);
   const desired = deployed?.desired ?? {
@@ -79,11 +80,12 @@ export function createRestoreOnlyDeps(
 }
 
 export function createHookDeps(
-  ctx: OperationContext,
+  parent: OperationContext,
   subject: HookSubject,
   secrets: readonly SecretRef[],
   note: ((line: string) => void) | undefined,
 ): HookDeps {
+  const ctx = parent.forStack(subject.stack);
   const { deps, observer } = ctx;
   const { clock, store, state, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
   const { stack, snapshot, resolved } = subject;

@@ -1,7 +1,7 @@
 // Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
 // Scaling deploys nothing, so it refuses a service that differs from git in any other way.
+
 import type { Cause } from '../../core/diff/change.ts';
-import { hasComposeHooks, listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
@@ -14,25 +14,20 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
 import { selectActiveHold } from '../reconcile/active-holds.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { withReplicaCounts } from '../resolve/replica-counts.ts';
+import type { ScaledService } from '../runtime/stack-runtime.ts';
 import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
-export interface ScaledService {
-  readonly service: string;
-  readonly before: number;
-  readonly after: number;
-}
-
 /** Before changing anything, throws USAGE if a service cannot be scaled and NOT_FOUND if the stack is not deployed. */
 export async function scaleStack(
-  ctx: OperationContext,
+  parent: OperationContext,
   evaluated: EvaluatedStack,
   replicas: ReadonlyMap<string, number>,
   signal: AbortSignal,
 ): Promise<readonly ScaledService[]> {
+  const ctx = parent.forStack(evaluated.name);
   const { deps } = ctx;
   const { desired } = evaluated.resolved;
   // A Compose project of this name may exist without being managed by Windlass.
@@ -57,7 +52,7 @@ async function runScale(
   replicas: ReadonlyMap<string, number>,
   signal: AbortSignal,
 ): Promise<readonly ScaledService[]> {
-  const { deps, observer } = ctx;
+  const { deps } = ctx;
   const { desired } = evaluated.resolved;
   const { store, clock } = deps;
   const revision = evaluated.snapshot.revision.commit;
@@ -101,27 +96,8 @@ async function runScale(
     return scaled;
 
     async function scaleAll(): Promise<void> {
-      // Observe after the pre hooks, because they may have changed the replica count.
-      const index = await observer.observe([evaluated.name]);
-      for (const [service, after] of replicas) {
-        signal.throwIfAborted();
-        const containers = listProjectContainers(index, desired.project)
-          .filter((container) => container.service === service && !container.oneOff)
-          .sort((a, b) => a.number - b.number);
-        // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
-        const needsCompose = hasComposeHooks(requireService(desired, evaluated.name, service));
-        if (!needsCompose) for (const extra of containers.slice(after)) await deps.engine.remove(extra.id, signal);
-        if (containers.length < after || (needsCompose && containers.length > after))
-          await deps.engine.up({
-            project: desired.project,
-            projectDir: desired.projectDir,
-            model: withReplicaCounts(await evaluated.resolved.model(signal), new Map([[service, after]])),
-            services: [service],
-            forceRecreate: false,
-            signal,
-          });
-        scaled.push({ service, before: containers.length, after });
-      }
+      for await (const service of ctx.runtimeFor(evaluated.stack).scale(evaluated, replicas, signal))
+        scaled.push(service);
     }
   } catch (error) {
     if (isDone) throw error;

@@ -31,11 +31,12 @@ export interface LifecycleResult {
  * all containers have started.
  */
 export async function runLifecycleAction(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   action: LifecycleAction,
   signal: AbortSignal,
 ): Promise<LifecycleResult> {
+  const ctx = parent.forStack(stack);
   const { deps, observer } = ctx;
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack);
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);

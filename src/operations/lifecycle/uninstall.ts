@@ -27,7 +27,7 @@ export async function uninstall(
   signal: AbortSignal,
 ): Promise<RunRecord> {
   return withLeases(ctx.deps, [applied.stack], { signal, outermost: true }, (signal) =>
-    runUninstall(ctx, applied, trigger, signal),
+    runUninstall(ctx.forStack(applied), applied, trigger, signal),
   );
 }
 
@@ -38,7 +38,8 @@ async function runUninstall(
   signal: AbortSignal,
 ): Promise<RunRecord> {
   const { deps, observer } = ctx;
-  const { engine, store, state, clock } = deps;
+  const { store, state, clock } = deps;
+  const runtime = ctx.runtimeFor(applied);
   const index = await observer.observe('known');
   let serviceFiles: Written = {};
   const hooks: HookRecord[] = [];
@@ -104,7 +105,7 @@ async function runUninstall(
           stack: applied.stack,
           sinceMs: clock.nowMs(),
         });
-    await engine.down(applied.project, signal);
+    await runtime.remove(applied, signal);
     await removePlaintext(deps, applied.stack);
     serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
   }

@@ -82,12 +82,12 @@ export async function runFirstBoot(
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
 export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, signal: AbortSignal): Promise<void> {
   const { deps } = ctx;
-  const { engine: runtime, state, files, settings } = deps;
+  const { state, files, settings } = deps;
   const { payloads } = requireArchiveTools(deps);
   const name = toFirstBootName(plan.target);
   // The generation is stored first, so without it there is nothing to remove.
   if (state.stack.generations.get(name) === null) return;
-  await runtime.down(name, signal);
+  await ctx.runtimeFor(name).remove({ project: name }, signal);
   const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);

@@ -53,7 +53,8 @@ export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: str
  * Throws PLAN_STALE if the target has changed since planning, or LOCK_HELD. A failed restore rolls back and then
  * throws.
  */
-export async function restore(ctx: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
+export async function restore(parent: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
+  const ctx = parent.forStack(plan.target);
   const { store, state, clock } = ctx.deps;
   if (computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
@@ -84,7 +85,7 @@ export async function resumeRestore(
   if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
   await withLeases(ctx.deps, listLeasedStacks(record.plan), { signal: options.signal, outermost: true }, (signal) =>
-    new RestoreRun(ctx, record, { ...options, signal }).run(),
+    new RestoreRun(ctx.forStack(record.plan.target), record, { ...options, signal }).run(),
   );
 }
 
@@ -443,7 +444,7 @@ class RestoreRun {
 
   /** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */
   async #rollBack(): Promise<void> {
-    const { store, state, clock, engine: runtime, files, settings } = this.#deps;
+    const { store, state, clock, files, settings } = this.#deps;
     const { signal } = new AbortController();
     const { plan, before } = this.#record;
     const { target } = plan;
@@ -461,7 +462,7 @@ class RestoreRun {
         if (needsWork(evaluated)) await deployForRestore(this.#ctx, evaluated, 'heal', signal);
         this.#reportItem(target, 'rolled back to its previous data');
       } else if (plan.live === null) {
-        await runtime.down(target, signal);
+        await this.#ctx.runtimeFor(target).remove({ project: target }, signal);
         await removePlaintext(this.#deps, target);
         const { payloads } = requireArchiveTools(this.#deps);
         for (const name of await listProjectVolumes(this.#ctx, target))

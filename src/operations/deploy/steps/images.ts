@@ -56,7 +56,7 @@ async function checkImages(
   stack: string,
 ): Promise<{ evaluated: EvaluatedStack; needs: RequiredImages }> {
   const evaluated = await getEvaluation(run, ctx, stack);
-  const index = ctx.fresh ? await run.ctx.observer.observe('known') : evaluated.index;
+  const index = ctx.fresh ? await run.ctx.forStack(evaluated.stack).observer.observe('known') : evaluated.index;
   return {
     evaluated,
     needs: listRequiredImages(evaluated, index, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
@@ -73,7 +73,6 @@ const toCheckResult = (actions: readonly string[]) => ({
  * immediately.
  */
 export function pullImages(run: DeployRun): Step<DeployTarget> {
-  const { engine } = run.deps;
   return {
     name: 'pull-images',
     title: 'pull images',
@@ -86,6 +85,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
     },
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
+      const { engine } = run.ctx.forStack(evaluated.stack).node;
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const image of needs.pull) {
@@ -102,7 +102,6 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
 }
 
 export function buildImages(run: DeployRun): Step<DeployTarget> {
-  const { engine } = run.deps;
   return {
     name: 'build-images',
     title: 'build images',
@@ -116,6 +115,7 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const { desired } = evaluated.resolved;
+      const { engine } = run.ctx.forStack(evaluated.stack).node;
       const release = await run.worker?.acquire(ctx.signal);
       try {
         await engine.build({

@@ -5,6 +5,7 @@ import { parseLine, recordIntent } from '../../../core/state/file-record.ts';
 import type { Step } from '../../../engine/step.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
 import type { State } from '../../../state/state.ts';
+import type { OperationContext } from '../../context.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
@@ -16,7 +17,6 @@ import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
-  const { files } = run.deps;
   return {
     name: 'materialize',
     title: 'write project files',
@@ -25,21 +25,24 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
     applicable: () => true,
     async check(ctx, { payload }) {
       const evaluated = await getEvaluation(run, ctx, payload.stack);
+      const { deps } = run.ctx.forStack(evaluated.stack);
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
-      const folderExists = await files.exists(evaluated.resolved.desired.projectDir);
-      const isRecorded = areFilesWritten(run.deps, evaluated.stack) && areWritableFilesRecorded(run.deps, evaluated);
-      const isOverlayWritten = openOverlayRoot(run.deps, evaluated.name)?.isWritten(evaluated) ?? true;
-      const isDecrypted = await isPlaintextCurrent(run.deps, evaluated.resolved.desired);
+      const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
+      const isRecorded = areFilesWritten(deps, evaluated.stack) && areWritableFilesRecorded(deps, evaluated);
+      const isOverlayWritten = openOverlayRoot(deps, evaluated.name)?.isWritten(evaluated) ?? true;
+      const isDecrypted = await isPlaintextCurrent(deps, evaluated.resolved.desired);
       return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
     },
     async execute(ctx, { payload }) {
       const evaluated = await getEvaluation(run, ctx, payload.stack);
+      const stackCtx = run.ctx.forStack(evaluated.stack);
+      const { deps } = stackCtx;
       // The service may have written since the plan was made.
-      const conflict = await findConflictFault(run.deps, evaluated);
+      const conflict = await findConflictFault(deps, evaluated);
       if (conflict) throw conflict;
-      await recordPreexistingFiles(run, evaluated);
-      await writeFiles(run, evaluated, ctx.signal);
+      await recordPreexistingFiles(stackCtx, evaluated);
+      await writeFiles(stackCtx, evaluated, ctx.signal);
     },
   };
 }
@@ -49,7 +52,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
  * identical to git's, the write record cannot tell them apart later, and reverting a failed deploy would delete it.
  */
 async function recordPreexistingFiles(
-  { deps: { files, store, state, settings } }: Pick<DeployRun, 'deps'>,
+  { deps: { files, store, state, settings } }: OperationContext,
   evaluated: EvaluatedStack,
 ): Promise<void> {
   const { name, stack } = evaluated;
@@ -86,13 +89,13 @@ export async function rewriteAppliedFiles(
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
   const conflicts: string[] = [];
-  await writeFiles(run, evaluated, undefined, (_path, detail) => conflicts.push(detail));
+  await writeFiles(run.ctx.forStack(stack), evaluated, undefined, (_path, detail) => conflicts.push(detail));
   state.stack.preexistingFiles.delete(name);
   return conflicts;
 }
 
 async function writeFiles(
-  { deps, ctx }: Pick<DeployRun, 'deps' | 'ctx'>,
+  { deps, evaluator }: OperationContext,
   evaluated: EvaluatedStack,
   signal?: AbortSignal,
   onConflict?: (path: string, detail: string) => void,
@@ -100,7 +103,7 @@ async function writeFiles(
   const { files, store, state, settings, source } = deps;
   const { name } = evaluated;
   // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
-  const edits = await ctx.evaluator.listEditedFiles(evaluated);
+  const edits = await evaluator.listEditedFiles(evaluated);
   if (edits.length > 0) state.stack.editedFiles.put(name, edits);
   const input = await describeFiles(deps, evaluated);
   const writable = await listWritablePaths(evaluated, input.directory, signal);

@@ -19,7 +19,7 @@ export function mintSecrets(run: DeployRun): Step<DeployTarget> {
     },
     async execute(ctx, { payload }) {
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
-      const evaluated = await run.ctx.evaluator.mintSecrets(planned, ctx.signal);
+      const evaluated = await run.ctx.forStack(planned.stack).evaluator.mintSecrets(planned, ctx.signal);
       setEvaluation(run, ctx, evaluated);
       // The attempt was stored with the digest from before the secrets existed.
       const attempt = store.attempt(payload.stack);

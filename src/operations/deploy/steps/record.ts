@@ -52,7 +52,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
         state.stack.previous.put(payload.stack, { revision: before.revision, digest: before.desired.digest });
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
-      await recordWritableFiles(run.deps, evaluated, { deployed: true });
+      await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);

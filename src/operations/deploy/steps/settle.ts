@@ -6,6 +6,7 @@ import { Fault } from '../../../core/fault.ts';
 import { assessHealth, type Health, type HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
+import type { Dependencies } from '../../dependencies.ts';
 import { readLogTail } from '../../runtime/log-tail.ts';
 import { createSupersededFault, type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
@@ -40,6 +41,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (superseded?.aborted) throw createSupersededFault();
         const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack);
         const { desired } = evaluated.resolved;
+        const { deps } = run.ctx.forStack(evaluated.stack);
         const containers = listProjectContainers(evaluated.index, desired.project);
         const restarts = new Map<string, number>();
         for (const container of containers) {
@@ -49,7 +51,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         }
         const health = assessHealth(desired, containers, evaluated.applied, restarts);
         const now = clock.nowMs();
-        if (health.state === 'failed') throw await createHealthFault(run, health.problems);
+        if (health.state === 'failed') throw await createHealthFault(deps, health.problems);
         if (health.state === 'healthy') {
           healthySinceMs ??= now;
           samples++;
@@ -61,7 +63,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
           healthySinceMs = null;
           samples = 0;
         }
-        if (now >= deadline) throw await createHealthFault(run, health.problems);
+        if (now >= deadline) throw await createHealthFault(deps, health.problems);
         await clock.sleep(Math.min(intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
           ctx.signal.throwIfAborted();
         });
@@ -71,12 +73,12 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
   };
 }
 
-async function createHealthFault(run: DeployRun, problems: readonly HealthProblem[]): Promise<Fault> {
+async function createHealthFault(deps: Dependencies, problems: readonly HealthProblem[]): Promise<Fault> {
   const [worst] = [...problems].sort(
     (a, b) => Number(a.code === 'SETTLE_TIMEOUT') - Number(b.code === 'SETTLE_TIMEOUT'),
   );
   if (!worst) return new Fault('SETTLE_TIMEOUT', 'the stack did not settle in time');
-  const tail = worst.containerId ? await readLogTail(run.deps, worst.containerId) : [];
+  const tail = worst.containerId ? await readLogTail(deps, worst.containerId) : [];
   return new Fault(worst.code, problems.map((problem) => problem.message).join('; '), {
     data: { service: worst.service, ...(tail.length > 0 ? { log: tail } : {}) },
   });

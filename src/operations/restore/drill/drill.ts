@@ -40,7 +40,8 @@ export interface DrillOptions {
  * Throws ARCHIVE_MISSING if there is no backup, LOCK_HELD while another drill runs, or the error that failed the drill.
  * The drill's resources are removed in every case; a failed cleanup is retried later.
  */
-export async function drill(ctx: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
+export async function drill(parent: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
+  const ctx = parent.forStack(stack);
   const { deps } = ctx;
   const { store, clock, redact } = deps;
   requireArchiveTools(deps);
@@ -309,8 +310,9 @@ async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promis
     // volumes of another project.
     const names = [...record.names].reverse();
     for (const name of names) {
+      const runtime = ctx.runtimeFor(name);
       state.clearStack(name, 'reset');
-      await ctx.deps.engine.down(name, signal);
+      await runtime.remove({ project: name }, signal);
     }
     for (const name of names) await removeScratchStack(ctx, name, signal);
     deleteRestoreRecords(state, record);

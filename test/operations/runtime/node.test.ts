@@ -1,0 +1,58 @@
+// Operations find a stack through the node and runtime of its applied record.
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { toStoredPlacement } from '../../../src/core/state/placement.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { scaleStack } from '../../../src/operations/lifecycle/scale.ts';
+import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
+import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
+import type { EvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const { signal } = new AbortController();
+let sim: SimEnvironment;
+const readApplied = () => sim.deps.store.applied('shop')!;
+const countContainers = () => sim.world.engine.containers.size;
+
+beforeEach(() => {
+  sim = new SimEnvironment();
+  sim.source.push({ 'stacks/shop/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }' });
+});
+afterEach(() => sim.dispose());
+
+it('compares, applies, scales and removes a stack through its runtime', async () => {
+  const runtime = sim.ctx.node.runtime('compose');
+  const spies = (['compare', 'apply', 'scale', 'remove'] as const).map((method) => vi.spyOn(runtime, method));
+  await sim.apply();
+  expect(countContainers()).toBe(1);
+
+  sim.deps.store.putHold('shop', { kind: 'suspended', reason: '', sinceMs: 0, untilMs: 0, service: '' });
+  const [evaluated] = await sim.evaluate();
+  const scaled = await sim.run(scaleStack(sim.ctx, evaluated as EvaluatedStack, new Map([['web', 3]]), signal));
+  expect(scaled).toEqual([{ service: 'web', before: 1, after: 3 }]);
+  expect(countContainers()).toBe(3);
+
+  await sim.run(uninstall(sim.ctx, readApplied(), 'test', signal));
+  expect(countContainers()).toBe(0);
+  for (const spy of spies) expect(spy).toHaveBeenCalled();
+});
+
+it('stores a placement only if it is not the default', async () => {
+  await sim.apply();
+  expect(readApplied()).not.toHaveProperty('node');
+  expect(readApplied()).not.toHaveProperty('runtime');
+  expect(toStoredPlacement({ node: 'edge', runtime: 'swarm' })).toEqual({ node: 'edge', runtime: 'swarm' });
+});
+
+it('does not mistake a local project for a stack on another node or runtime', async () => {
+  await sim.apply();
+  sim.world.clearCalls();
+  for (const placement of [{ node: 'edge' }, { runtime: 'swarm' }] as const) {
+    const removal = uninstall(sim.ctx, { ...readApplied(), ...placement }, 'test', signal);
+    await expect(sim.run(removal)).rejects.toMatchObject({ code: 'USAGE', data: placement });
+  }
+  sim.deps.store.putApplied({ ...readApplied(), node: 'edge' });
+  const refusal = { code: 'USAGE', data: { node: 'edge' } };
+  await expect(sim.run(runLifecycleAction(sim.ctx, 'shop', 'stop', signal))).rejects.toMatchObject(refusal);
+  await expect(sim.run(backup(sim.ctx, 'shop', { signal }))).rejects.toMatchObject(refusal);
+  expect(sim.world.mutatingCalls()).toEqual([]);
+});
