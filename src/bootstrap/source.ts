@@ -14,14 +14,14 @@ export function openConfiguredSource(
   options: DependencyOptions,
   stateDir: string,
   clock: Clock,
-  lastAccepted: SourceSpec | undefined,
+  lastAccepted: SourceSpec | null,
 ): { readonly source: Source; close(): Promise<void> } {
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
   const source = openSource({
     spec: options.source,
     mirrorDir,
     ...(options.snapshot ? { snapshot: options.snapshot } : { anchorRef: options.trust?.anchor?.ref }),
-    lastAccepted,
+    lastAccepted: lastAccepted ?? undefined,
     clock,
     programs: { run, spawnStream },
     tags: Boolean(options.trust?.anchor),
