@@ -15,7 +15,10 @@ export class ArchiveSource implements Source {
   readonly #upstream: Source;
   readonly #deps: Dependencies;
   readonly #archives: ArchiveStore;
-  readonly #planned = new Map<string, { readonly made: SyntheticCommit; readonly generation: Generation | null }>();
+  readonly #planned = new Map<
+    string,
+    { readonly synthetic: SyntheticCommit; readonly generation: Generation | null }
+  >();
   readonly #byOid = new Map<string, SyntheticFile>();
   readonly #cache = new Map<string, SyntheticCommit>();
 
@@ -28,7 +31,7 @@ export class ArchiveSource implements Source {
   /** Registers a commit and its data generation in memory only, for planning. Returns the commit ID. */
   addPlannedCommit(synthetic: SyntheticCommit, generation: Generation | null): string {
     const commit = computeSyntheticId(synthetic);
-    this.#planned.set(commit, { made: synthetic, generation });
+    this.#planned.set(commit, { synthetic, generation });
     return commit;
   }
 
@@ -124,7 +127,7 @@ export class ArchiveSource implements Source {
   }
 
   #findSynthetic(commit: string): SyntheticCommit | null {
-    const planned = this.#planned.get(commit)?.made;
+    const planned = this.#planned.get(commit)?.synthetic;
     if (planned) return planned;
     const cached = this.#cache.get(commit);
     if (cached) return cached;
@@ -136,7 +139,7 @@ export class ArchiveSource implements Source {
   /** Indexes all synthetic commits, because a consumer's commit refers to files in the commits of its providers. */
   #indexFiles(): void {
     const all = [
-      ...[...this.#planned.values()].map(({ made: synthetic }) => synthetic),
+      ...[...this.#planned.values()].map(({ synthetic }) => synthetic),
       ...this.#deps.state.archive.syntheticCommits.list(),
     ];
     for (const { files } of all)

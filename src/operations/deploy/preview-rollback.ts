@@ -33,7 +33,7 @@ export async function previewRollback(
   if (target === undefined && !isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
-  const { at: snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);
+  const { snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);
   const [evaluation] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]));
   if (!evaluation) throw new Error(`stack ${stack} was not evaluated`);
   const isUndeployed = snapshot.revision.commit === store.applied(stack)?.revision;

@@ -27,11 +27,11 @@ export async function loadStackAtRevision(
   ctx: OperationContext,
   revision: string,
   name: string,
-): Promise<{ readonly at: FleetSnapshot; readonly stack: LoadedStack }> {
+): Promise<{ readonly snapshot: FleetSnapshot; readonly stack: LoadedStack }> {
   const snapshot = await ctx.reader.read(revision);
   const stack = snapshot.fleet.stacks.get(name);
   if (!stack) throw new Fault('NOT_FOUND', `stack ${name} is missing or invalid in commit ${revision.slice(0, 12)}`);
-  return { at: snapshot, stack };
+  return { snapshot, stack };
 }
 
 /** Loads the stack as it was last deployed, which also works when git no longer declares it. */
@@ -40,7 +40,7 @@ export async function loadDeployedSubject(
   applied: Applied,
   signal: AbortSignal,
 ): Promise<HookSubject> {
-  const { at: snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
+  const { snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
   return {
     stack,
     snapshot,
@@ -111,7 +111,7 @@ export async function previewUninstall(
 ): Promise<{ readonly hooks: readonly HookPreview[]; readonly lost: string | null }> {
   if (!applied.hooks) return { hooks: [], lost: null };
   try {
-    const { at: snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
+    const { snapshot, stack } = await loadStackAtRevision(ctx, applied.revision, applied.stack);
     return { hooks: previewPhases(stack, snapshot, selectOperationPhases('uninstall')), lost: null };
   } catch (error) {
     if (isCommitLost(error, applied.revision)) return { hooks: [], lost: describeLoss(ctx, applied, error) };
@@ -126,6 +126,6 @@ export async function loadModelAtRevision(
   name: string,
   signal: AbortSignal,
 ): Promise<Model> {
-  const { at: snapshot, stack } = await loadStackAtRevision(ctx, revision, name);
+  const { snapshot, stack } = await loadStackAtRevision(ctx, revision, name);
   return (await ctx.resolver.resolve(stack, snapshot, signal)).model(signal);
 }

@@ -67,7 +67,7 @@ export async function resumeInterruptedHooks(
     { ...journal, all: () => unfinished },
     async (state) => {
       try {
-        const { at: snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
+        const { snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
         const resolved = await ctx.resolver.resolve(stack, snapshot, options.signal);
         const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
