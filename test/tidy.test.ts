@@ -200,6 +200,17 @@ describe('source layout', () => {
     ).toEqual(allowed);
   });
 
+  it('accesses untyped stored values only through the repositories of state/', () => {
+    const findUses = (pattern: RegExp): string[] =>
+      FILES.filter((file) => pattern.test(TEXTS.get(file)!))
+        .map(inSrc)
+        .filter((file) => file !== 'ports/store.ts' && file !== 'adapters/sqlite/store.ts');
+    expect(findUses(/\b(putValue|deleteValue)\b|\bstore\s*\.values?\(/)).toEqual(['state/repository.ts']);
+    expect(findUses(/\bStateStore\b|\.deleteStack\(/).filter((file) => !file.startsWith('state/'))).toEqual([]);
+    const declarations = findUses(/\bnew (Repository|StackRepository|SingleValue)</);
+    expect(declarations.filter((file) => !file.startsWith('state/scopes/'))).toEqual([]);
+  });
+
   it('has a help text for every error code', () => {
     for (const [code, row] of Object.entries(FAULTS)) expect(row.help.length, code).toBeGreaterThan(10);
   });

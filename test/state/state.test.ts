@@ -1,0 +1,135 @@
+// Pins the stored keys, and the values that are deleted with a stack.
+import { describe, expect, it } from 'vitest';
+import type { ClearOccasion } from '../../src/state/stack-repository.ts';
+import { openTestState } from './open-test-state.ts';
+
+/** Existing state directories use these keys. Add to this table, but never change a key. */
+const KEYS = {
+  stack: {
+    installing: 'installing/',
+    uninstallPhases: 'uninstalling/',
+    previous: 'previous/',
+    rollbacks: 'refused/',
+    healTimes: 'heals/',
+    resolveMetadata: 'secrets/',
+    editedFiles: 'edited/',
+    preexistingFiles: 'found/',
+    reloadedMounts: 'reloaded/',
+    writableFiles: 'writable/',
+    decryptedFiles: 'decrypted/',
+    overlayFiles: 'overlay-files/',
+    overlayPins: 'overlay-pins/',
+    hookRuns: 'hook-run/',
+    hookOnceMarkers: 'hook-once/',
+    hookLogs: 'hook-log/',
+    backupSchedules: 'backup-schedule/',
+    backupFailures: 'backup-failing/',
+    lastBackups: 'last-backup/',
+    quiesced: 'quiesced/',
+    moveMarkers: 'moving/',
+    generations: 'generation/',
+    secretRedirects: 'secrets-of/',
+    drillSchedules: 'drill-schedule/',
+    lastDrills: 'last-drill/',
+    lastPassedDrills: 'last-verified/',
+  },
+  source: {
+    lastSpec: 'source',
+    acceptedCommits: 'accepted/',
+    rewrittenTips: 'rewritten-tip/',
+    verifiedCommits: 'signer/',
+    statementIndexes: 'trust-words/',
+    nameRecords: 'project-name/',
+    skippedRequests: 'requests-passed-over/',
+    misnamedRequests: 'requests-misnamed/',
+    rewrittenRequests: 'requests-rewritten/',
+  },
+  volume: {
+    owners: 'owned/',
+    orphaned: 'orphaned/',
+    retained: 'kept/',
+  },
+  archive: {
+    trustedKeys: 'archive-keys',
+    pins: 'archive-pin/',
+    backupDurationMs: 'archive-took/',
+    verifiedAtMs: 'archive-verified/',
+    drilledAtMs: 'archive-drilled/',
+    damagedAtMs: 'archive-damaged/',
+    syntheticCommits: 'restored/',
+    groupBackups: 'grouping/',
+    activeDrills: 'drilling/',
+    replicatedAtMs: 'replica-last/',
+    replicaFailures: 'replica-failing/',
+    replicaCopies: 'replica-has/',
+  },
+  request: {
+    intents: 'request-intent/',
+    awaitedStacks: 'request-awaited/',
+    discards: 'discards/',
+    restores: 'restore/',
+    recoveries: 'recover/',
+    clones: 'clone/',
+  },
+  controller: {
+    heartbeat: 'controller',
+    salt: 'salt',
+    overlay: 'overlay',
+    pendingTriggers: 'nudge/',
+    acknowledgedTriggers: 'nudged/',
+  },
+};
+
+describe('stored keys', () => {
+  it.each(Object.keys(KEYS) as (keyof typeof KEYS)[])('are unchanged in the %s scope', (scope) => {
+    const declared: Record<string, { key: string } | { prefix: string }> = openTestState().state[scope];
+    const keys = Object.entries(declared).map(([name, value]) => [name, 'key' in value ? value.key : value.prefix]);
+    expect(Object.fromEntries(keys)).toEqual(KEYS[scope]);
+  });
+
+  it('belong to one family each', () => {
+    const families = Object.values(KEYS).flatMap((scope) => Object.values(scope).map((key) => key.split('/')[0]));
+    expect(families).toEqual([...new Set(families)]);
+  });
+
+  it('hold the plain JSON of each value, which is read back by ID', () => {
+    const { state, store } = openTestState();
+    const writable = { digest: 'd', paths: ['a.conf'] };
+    state.controller.salt.put('pepper');
+    state.stack.writableFiles.put('shop', writable);
+    state.archive.replicaCopies.put('offsite/a', 0);
+    state.archive.replicaCopies.put('offsite2/a', 2);
+    expect(Object.fromEntries(store.values(''))).toEqual({
+      salt: 'pepper',
+      'writable/shop/files': writable,
+      'replica-has/offsite/a': 0,
+      'replica-has/offsite2/a': 2,
+    });
+    expect([...state.stack.writableFiles.entries()]).toEqual([['shop', writable]]);
+    expect([...state.archive.replicaCopies.entries('offsite/')]).toEqual([['offsite/a', 0]]);
+    expect(state.archive.replicaCopies.get('offsite/a')).toBe(0);
+    state.archive.replicaCopies.delete('offsite/a');
+    expect(state.archive.replicaCopies.get('offsite/a')).toBeNull();
+  });
+});
+
+describe('clearStack', () => {
+  const NESTED = ['hook-run/', 'hook-once/', 'hook-log/', 'writable/'];
+  const toKey = (prefix: string, stack: string): string => prefix + stack + (NESTED.includes(prefix) ? '/files' : '');
+
+  it.each<[ClearOccasion, string[]]>([
+    ['reset', []],
+    ['uninstall', ['installing/']],
+    ['purge', ['installing/', 'refused/', 'previous/']],
+    ['drill-end', ['installing/', 'refused/', 'previous/', 'heals/', 'secrets/', 'generation/']],
+  ])('on %s deletes the declared values of that stack only', (occasion, prefixes) => {
+    const { state, store } = openTestState();
+    const keys = Object.values(KEYS.stack).flatMap((prefix) => [toKey(prefix, 'shop'), toKey(prefix, 'shop0')]);
+    for (const key of keys) store.putValue(key, 1);
+    store.putWritten('shop', { 'a.conf': 'line' });
+    state.clearStack('shop', occasion);
+    const deleted = keys.filter((key) => store.value(key) === undefined);
+    expect(deleted.sort()).toEqual([...NESTED, ...prefixes].map((prefix) => toKey(prefix, 'shop')).sort());
+    expect(store.written('shop')).toEqual({});
+  });
+});
