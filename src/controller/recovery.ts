@@ -10,8 +10,8 @@ import {
 } from '../operations/lifecycle/resume-interrupted.ts';
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
 import { isLocked } from '../state/leases.ts';
+import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { ControllerScope } from './scope.ts';
 

@@ -7,8 +7,8 @@ import { listChangedStacks, type StackEvaluation } from '../operations/reconcile
 import { findHandovers, type Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
-import { listUnfinishedRestores } from '../operations/restore/restore-record.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
+import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { Pruner } from './pruner.ts';

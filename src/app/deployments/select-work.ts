@@ -12,8 +12,8 @@ import { decide } from '../../operations/reconcile/decide.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
-import { listUnfinishedRestores } from '../../operations/restore/restore-record.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 
 export interface SelectedWork {
   /** The stacks that need a deploy and are neither blocked, held nor waiting. */

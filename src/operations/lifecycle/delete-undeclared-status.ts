@@ -2,9 +2,9 @@
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { isLocked } from '../../state/leases.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
-import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { listInventory } from './inventory.ts';
 
 /**

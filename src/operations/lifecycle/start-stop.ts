@@ -8,11 +8,11 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { UpInput } from '../../ports/container-engine.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { unquiesceStack, withQuiesceRecord } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withReplicaCounts } from '../resolve/replica-counts.ts';
-import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';
 

@@ -2,8 +2,8 @@
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listUnfinishedRestores } from '../restore/restore-record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { isUnexpired, selectActiveHold } from './active-holds.ts';
 import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';

@@ -14,6 +14,7 @@ import {
   putSyntheticCommit,
   releaseRestorePins,
 } from '../../state/synthetic-commits.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
@@ -32,7 +33,7 @@ import { withLeases } from '../with-leases.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { isInOverlay } from './plan/discards.ts';
-import { createRestoreRecord, listUnfinishedRestores } from './restore-record.ts';
+import { createRestoreRecord } from './restore-record.ts';
 import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
 import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';

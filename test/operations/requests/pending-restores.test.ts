@@ -16,11 +16,11 @@ import { OperationContext } from '../../../src/operations/context.ts';
 import { findPendingRestores, recordPendingRestores } from '../../../src/operations/requests/pending-restores.ts';
 import { runRequests } from '../../../src/operations/requests/run-requests.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { Ledger } from '../../../src/ports/ledger.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
 import { acquireLeases } from '../../../src/state/leases.ts';
+import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));

@@ -20,13 +20,13 @@ import {
 } from '../../../src/operations/requests/request-operation.ts';
 import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
 import { runClone } from '../../../src/operations/restore/clone/clone.ts';
-import type { CloneOptions } from '../../../src/operations/restore/clone/clone-record.ts';
+import type { CloneOptions } from '../../../src/operations/restore/clone/clone-options.ts';
 import { type CloneRequest, computeCloneDigest, planClone } from '../../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { ClonePlan } from '../../../src/state/records/clone.ts';
+import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -13,7 +13,7 @@ import {
 } from '../../../src/operations/restore/drill/drill.ts';
 import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
+import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -23,8 +23,8 @@ import {
   type RecoverRequest,
 } from '../../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../../src/operations/restore/recover/recover.ts';
-import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import type { RecoverPlan } from '../../../src/state/records/recover.ts';
+import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 

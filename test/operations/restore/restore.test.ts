@@ -17,11 +17,11 @@ import { buildRestoreOptions } from '../../../src/operations/requests/request-op
 import { checkRestoreSpace } from '../../../src/operations/restore/plan/free-space.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../../../src/operations/restore/restore-record.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
 import { putRetainedData } from '../../../src/state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../src/state/records/restore-plan.ts';
+import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const COMPOSE = `services:

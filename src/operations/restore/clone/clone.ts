@@ -9,7 +9,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
-import type { CloneOptions } from './clone-record.ts';
+import type { CloneOptions } from './clone-options.ts';
 import { moveStack } from './move.ts';
 import { findNameConflict } from './plan-clone.ts';
 

@@ -5,6 +5,7 @@ import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
+import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
 import {
   deleteQuiesceRecords,
@@ -21,9 +22,8 @@ import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { withLeases } from '../../with-leases.ts';
-import { listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
-import type { CloneOptions } from './clone-record.ts';
+import type { CloneOptions } from './clone-options.ts';
 import { formatGitRemove } from './plan-clone.ts';
 
 interface MoveContext extends CloneOptions {

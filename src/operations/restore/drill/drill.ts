@@ -9,6 +9,7 @@ import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import type { ActiveDrillRecord, LastDrill } from '../../../state/records/drill.ts';
 import type { State } from '../../../state/state.ts';
 import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
+import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { clearVerification } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
@@ -22,7 +23,6 @@ import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
-import { DRILL_RESTORE_PREFIX } from '../restore-record.ts';
 import { createDrillVault } from './drill-vault.ts';
 
 /** All drills share one lease, so only one runs at a time. */

@@ -2,10 +2,10 @@
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
+import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RestoreOptions } from '../restore.ts';
-import { listUnfinishedRestores } from '../restore-record.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import { listRecoverSteps } from './plan-recover.ts';

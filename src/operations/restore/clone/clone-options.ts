@@ -1,4 +1,4 @@
-// The options and stored progress of a clone or move.
+// The options of a clone or move.
 
 import type { RestoreOptions } from '../restore.ts';
 

@@ -1,0 +1,17 @@
+// Finds the restores that are running or must be resumed.
+
+import type { RestoreRecord } from './records/restore.ts';
+import type { State } from './state.ts';
+
+/**
+ * An interrupted restore with this ID prefix belongs to a drill and is cleaned up, not resumed. No request ID can
+ * match.
+ */
+export const DRILL_RESTORE_PREFIX = 'drill/';
+
+/** Lists the running and interrupted restores, oldest first. Drills are excluded. */
+export const listUnfinishedRestores = ({ state }: { readonly state: State }): readonly RestoreRecord[] =>
+  state.request.restores
+    .list()
+    .filter((unfinished) => unfinished.endedAtMs === 0 && !unfinished.id.startsWith(DRILL_RESTORE_PREFIX))
+    .sort((a, b) => a.startedAtMs - b.startedAtMs);
