@@ -119,7 +119,7 @@ describe('clearStack', () => {
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
-    ['uninstall', ['installing/']],
+    ['uninstall', ['installing/', 'refused/']],
     ['purge', ['installing/', 'refused/', 'previous/']],
     ['drill-end', ['installing/', 'refused/', 'previous/', 'heals/', 'secrets/', 'generation/']],
   ])('on %s deletes the declared values of that stack only', (occasion, prefixes) => {

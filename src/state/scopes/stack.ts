@@ -26,7 +26,7 @@ export function defineStackScope(store: StateStore) {
     previous: define<{ readonly revision: string; readonly digest: string }>('previous/', {
       clearOn: ['purge', 'drill-end'],
     }),
-    rollbacks: define<RollbackRecord>('refused/', { clearOn: ['purge', 'drill-end'] }),
+    rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
 
