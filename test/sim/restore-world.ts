@@ -8,11 +8,11 @@ import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { computeBlobOid } from '../../src/operations/archive/synthetic-commit.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';
 import type { Scope, Vault } from '../../src/ports/vault.ts';
 import { State } from '../../src/state/state.ts';
-import { computeBlobOid } from '../../src/state/synthetic-commits.ts';
 import { CrashError } from './docker/world.ts';
 import { type SimDependencies, SimEnvironment } from './sim-environment.ts';
 

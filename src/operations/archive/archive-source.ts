@@ -6,10 +6,10 @@ import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
-import { computeBlobOid, computeSyntheticId, sha1 } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
+import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts';
 
 export class ArchiveSource implements Source {
   readonly #upstream: Source;

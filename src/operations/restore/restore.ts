@@ -8,15 +8,11 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { RestorePhase, RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
-import {
-  computeSyntheticId,
-  deleteSyntheticCommits,
-  putSyntheticCommit,
-  releaseRestorePins,
-} from '../../state/synthetic-commits.ts';
+import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
+import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
