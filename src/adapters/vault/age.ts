@@ -46,7 +46,9 @@ export async function deriveAgeRecipient(identity: string): Promise<string> {
   try {
     return await age.identityToRecipient(identity);
   } catch {
-    throw new Fault('FILES_FAILED', 'the age key of this controller is invalid; check it for a mistyped character');
+    throw new Fault('FILES_FAILED', 'the age key of this controller is invalid; check it for a mistyped character', {
+      data: { cure: 'check WINDLASS_AGE_KEY or the key file of the vault' },
+    });
   }
 }
 

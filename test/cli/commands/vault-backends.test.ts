@@ -127,7 +127,11 @@ describe('the embedded vault', () => {
     expect(refused.err).not.toContain('AGE-SECRET-KEY-1Q');
     expect(refused.err).not.toContain(wrong.WINDLASS_AGE_KEY);
     const shown = await windlass('vault key', { env: wrong });
-    expect([shown.code, shown.out, shown.err]).toEqual([1, '', expect.stringMatching(/FILES_FAILED[\s\S]*not valid/)]);
+    expect([shown.code, shown.out, shown.err]).toEqual([
+      1,
+      '',
+      expect.stringMatching(/FILES_FAILED[\s\S]*age key.*invalid/),
+    ]);
     expect(shown.err).not.toContain('AGE-SECRET-KEY-1');
   });
 

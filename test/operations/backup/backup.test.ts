@@ -134,8 +134,8 @@ describe('a backup', () => {
     pushSettings('{ quiesce: { bd: none }, exclude: { dta: [x] } }');
     const { diagnostics } = (await sim.run(new App(sim.deps).stacks.validate({ worktree: false }, QUIET_CALL))).result;
     expect(diagnostics.map(({ code, place }) => `${code} ${place?.file}:${place?.line}:${place?.column}`)).toEqual([
-      'SPEC_INVALID stacks/shop/stack.yaml:3:45',
       'SERVICE_UNKNOWN stacks/shop/stack.yaml:3:22',
+      'SPEC_INVALID stacks/shop/stack.yaml:3:45',
     ]);
   });
 

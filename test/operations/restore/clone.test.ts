@@ -532,7 +532,7 @@ describe('a move', () => {
       return done;
     };
     await run(world, await planned(world, asked), { backUpSource: realBackup(world) });
-    expect(meanwhile).toEqual(['zoo beside shop judged', 'zoo beside shop judged']);
+    expect(meanwhile).toEqual(['zoo beside shop evaluated', 'zoo beside shop evaluated']);
     expect([portsOf(world, 'zoo-web-1'), world.sim.world.container('zoo-web-1').state]).toEqual([[8080], 'running']);
     expect(world.sim.world.containersOf('shop')).toEqual([]);
     // Git still declares the held source. It must not claim the port, whether or not the target is running.

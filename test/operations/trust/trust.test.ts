@@ -1152,7 +1152,7 @@ describe('a state directory that cannot be written', () => {
     });
     const log: string[] = [];
     const poll = async () => {
-      const tip = await deps.source.fetch();
+      const tip = await fleet.ctx.deps.source.fetch();
       await fleet.sim.run(
         runRequests(
           fleet.ctx,
