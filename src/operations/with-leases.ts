@@ -4,7 +4,7 @@ import { asFault } from '../core/fault.ts';
 import { publishEvent } from '../state/event-bus.ts';
 import { bindToCurrentLeases, listCurrentLeases, runUnderLeases, runUnfenced } from '../state/lease-scope.ts';
 import { acquireLeases, type LeaseSharing } from '../state/leases.ts';
-import type { StackLease } from '../state/stack-lease.ts';
+import { combineLeases, type StackLease } from '../state/stack-lease.ts';
 import type { Dependencies } from './dependencies.ts';
 import { closeRunsUnderLease } from './lifecycle/interrupted-runs.ts';
 
@@ -21,7 +21,7 @@ export async function withLeases<T>(
   const { leases, release } = acquireLeases(deps, stacks, options);
   try {
     for (const { stack, holders } of leases) if (holders === 1) closeRunsUnderLease(deps, stack);
-    return await runUnderLeases(leases, () => runUntilLost(options.signal, work));
+    return await runUnderLeases([combineLeases(deps.store, leases)], () => runUntilLost(options.signal, work));
   } finally {
     release();
     for (const lease of leases) if (lease.lost.aborted && lease.holders === 0) publishLoss(deps, lease);

@@ -15,14 +15,37 @@ export interface LeaseOwner {
   readonly settings: { readonly owner: string; readonly hasEnded: (owner: string) => boolean };
 }
 
-export const findLease = (store: Store, stack: string): Lease | undefined =>
-  store.leases().find((lease) => lease.name === leaseName(stack));
+type LeasesByName = ReadonlyMap<string, Lease>;
+
+/** The store returns the same list until a lease may have changed. */
+const indexes = new WeakMap<readonly Lease[], LeasesByName>();
+
+function readLeases(store: Store): LeasesByName {
+  const leases = store.leases();
+  const index = indexes.get(leases) ?? new Map(leases.map((lease) => [lease.name, lease]));
+  indexes.set(leases, index);
+  return index;
+}
+
+export const findLease = (store: Store, stack: string): Lease | undefined => readLeases(store).get(leaseName(stack));
+
+/** Guards all leases of an operation with one signal, and with one read of the store for each check. */
+export const combineLeases = (store: Store, leases: readonly StackLease[]): LeaseGuard => ({
+  lost: AbortSignal.any(leases.map((lease) => lease.lost)),
+  assertHeld() {
+    this.lost.throwIfAborted();
+    const stored = readLeases(store);
+    for (const lease of leases) lease.assertHeld(stored);
+  },
+  isLastOwner: () => leases.every((lease) => lease.isLastOwner()),
+});
 
 export class StackLease implements LeaseGuard {
   readonly stack: string;
   readonly isExclusive: boolean;
   /** Counts the operations that share the lease, because the store only distinguishes between processes. */
   holders = 0;
+  readonly #name: string;
   readonly #deps: LeaseOwner;
   readonly #lost = new AbortController();
   readonly lost = this.#lost.signal;
@@ -36,16 +59,17 @@ export class StackLease implements LeaseGuard {
     acquireStoredLease(deps, stack);
     this.#deps = deps;
     this.stack = stack;
+    this.#name = leaseName(stack);
     this.isExclusive = isExclusive;
     this.#renewedAt = performance.now();
     this.#heartbeat = setInterval(() => this.#renew(), HEARTBEAT_MS).unref();
   }
 
-  assertHeld(): void {
+  assertHeld(leases?: LeasesByName): void {
     this.lost.throwIfAborted();
     if (this.#isReleased) return;
     const { store, clock, settings } = this.#deps;
-    const stored = findLease(store, this.stack);
+    const stored = (leases ?? readLeases(store)).get(this.#name);
     if (stored === undefined) this.#lose('it was released by another process');
     else if (stored.owner !== settings.owner) this.#lose(`it was taken over by ${stored.owner}`);
     else if (this.#isOverdue() || stored.expiresAtMs - clock.nowMs() < HEARTBEAT_MS) {
@@ -62,7 +86,7 @@ export class StackLease implements LeaseGuard {
     this.#isReleased = true;
     clearInterval(this.#heartbeat);
     try {
-      this.#deps.store.release(leaseName(this.stack), this.#deps.settings.owner);
+      this.#deps.store.release(this.#name, this.#deps.settings.owner);
     } catch {
       // The lease expires by itself, and this error must not replace the result of the operation.
     }
@@ -80,7 +104,7 @@ export class StackLease implements LeaseGuard {
     const { store, clock, settings } = this.#deps;
     const startedAt = performance.now();
     try {
-      const isRenewed = store.renew(leaseName(this.stack), settings.owner, LEASE_MS, clock.nowMs());
+      const isRenewed = store.renew(this.#name, settings.owner, LEASE_MS, clock.nowMs());
       if (isRenewed) this.#renewedAt = startedAt;
       else this.#lose('it was released or taken over by another process');
       return isRenewed;
@@ -94,7 +118,7 @@ export class StackLease implements LeaseGuard {
     clearInterval(this.#heartbeat);
     this.#lost.abort(
       createLeaseLostFault(
-        leaseName(this.stack),
+        this.#name,
         `aborted after losing the lock of stack ${this.stack}: ${cause}`,
         'run the command again, or let the controller resume the interrupted work',
       ),

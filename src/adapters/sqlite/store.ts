@@ -118,6 +118,13 @@ export function openStore(input: StoreInput): StateStore {
     trimStrayJournal.run(limits.orphanedEntries);
   };
 
+  // Every mutation checks the leases first, and a deploy of a large fleet holds thousands of them.
+  let cachedLeases: { readonly changes: number; readonly leases: readonly Lease[] } | null = null;
+  const writeLeases = <T>(write: () => T): T => {
+    cachedLeases = null;
+    return database.write('disk', write);
+  };
+
   return {
     applied: (stack) => applied.get(stack),
     allApplied: () => [...applied.all().values()],
@@ -212,7 +219,7 @@ export function openStore(input: StoreInput): StateStore {
     readJournal: (run) => selectJournal.all(run).map(toJournalEntry),
 
     acquire(name, owner, ttlMs, nowMs) {
-      return database.write('disk', () => {
+      return writeLeases(() => {
         const row = selectLease.get(name);
         const existing = row === undefined ? null : toLease(row);
         const isLive = existing !== null && existing.expiresAtMs > nowMs;
@@ -223,11 +230,14 @@ export function openStore(input: StoreInput): StateStore {
       });
     },
     // The owner can renew an expired lease that no other process acquired, because exclusion was never broken.
-    renew: (name, owner, ttlMs, nowMs) =>
-      database.write('disk', () => extendLease.run(nowMs + ttlMs, name, owner) === 1),
-    release: (name, owner) => void database.write('disk', () => deleteOwnedLease.run(name, owner)),
-    leases: () => selectLeases.all().map(toLease),
-    breakLease: (name) => void database.write('disk', () => deleteLease.run(name)),
+    renew: (name, owner, ttlMs, nowMs) => writeLeases(() => extendLease.run(nowMs + ttlMs, name, owner) === 1),
+    release: (name, owner) => void writeLeases(() => deleteOwnedLease.run(name, owner)),
+    leases() {
+      const changes = database.changes();
+      if (cachedLeases?.changes !== changes) cachedLeases = { changes, leases: selectLeases.all().map(toLease) };
+      return cachedLeases.leases;
+    },
+    breakLease: (name) => void writeLeases(() => deleteLease.run(name)),
 
     /** Returns undefined if the key does not exist. */
     value(key) {

@@ -1,7 +1,6 @@
 // Closes the history records that a crashed process left as `running`.
 
 import type { RunRecord } from '../../core/status/event.ts';
-import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** The operations that hold the stack's lease for as long as their record is `running`. */

@@ -1159,7 +1159,7 @@ describe('a state directory that cannot be written', () => {
           tip,
           new AbortController().signal,
           () => false,
-          (line) => log.push(line),
+          (line, level) => log.push(level === 'error' ? `error ${line}` : line),
         ),
       );
       return fleet.states();
