@@ -4,7 +4,7 @@ import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
 import { REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
-import { getTrustHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
+import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Painter } from '../io.ts';
 import { formatTable } from './table.ts';
@@ -165,12 +165,12 @@ export function formatRequest(io: Painter, view: RequestView): string {
     for (const statement of ignored)
       lines.push(
         `  ignored    ${statement.oid.slice(0, 12)}${statement.principal ? ` of ${statement.principal}` : ''}: ${statement.reason}${statement.detail ? `: ${oneLine(statement.detail)}` : ''}`,
-        `             ${getTrustHelp(statement.reason)}`,
+        `             ${getRequestHelp(statement.reason, view.id)}`,
       );
     // Omit the generic help for an unsigned request if a specific cause was printed above.
     const isExplained = evaluation.reason === 'request-unsigned' && remedies.length > 0;
     if (status === evaluation && evaluation.state === 'refused' && !isExplained)
-      lines.push(`  help       ${getTrustHelp(evaluation.reason)}`);
+      lines.push(`  help       ${getRequestHelp(evaluation.reason, view.id)}`);
   }
   for (const { type, principal, oid, reason } of view.said)
     if (type !== 'request' || reason !== request?.reason)

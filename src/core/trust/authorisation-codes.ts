@@ -195,3 +195,11 @@ export const getTrustHelp = (code: AuthorisationCode | ReasonCode): string =>
   Object.hasOwn(AUTHORISATION_CODES, code)
     ? AUTHORISATION_CODES[code as AuthorisationCode].help
     : SIGNATURE_REASONS[code as ReasonCode].help;
+
+/** Like `getTrustHelp`, with the request's ID filled into the quoted commands so that they can be pasted. */
+export function getRequestHelp(code: AuthorisationCode | ReasonCode, id: string): string {
+  const help = getTrustHelp(code);
+  // The ID comes from a file name, which must not be able to add anything to a command.
+  if (!/^[a-z0-9][a-z0-9_-]*$/.test(id)) return help;
+  return help.replace(/`[^`]*`/g, (command) => command.replace(/\bID\b/g, id));
+}
