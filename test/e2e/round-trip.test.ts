@@ -338,7 +338,6 @@ describe('the round trip', () => {
     push();
     await run();
     const out = await waitForRequest('back');
-    console.log(out);
     expect(out, log).toMatch(/state {6}succeeded/);
     // The controller must not reconcile the temporary first-boot stacks.
     expect(log).not.toMatch(/-boot1: /);

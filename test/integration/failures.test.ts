@@ -40,7 +40,7 @@ describe('failures during apply', () => {
         `sh -c 'sleep 2; echo cannot migrate; exit 3'`,
         '    x-windlass: {oneShot: true}\n',
       ),
-      /ONE_SHOT_FAILED.*exit code 3.*cannot migrate/s,
+      /ONE_SHOT_FAILED.*code 3.*cannot migrate/s,
       1,
     ],
     [

@@ -709,14 +709,11 @@ describe('a failure leaves the folder as it was', () => {
     expect(listAll()).toEqual(['a', 'b', 'b/theirs']);
   });
 
-  test('a full disk', async () => {
+  test('a full disk', async ({ skip }) => {
     const small = join(root, `small-${count}`);
     mkdirSync(small);
     const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', small]);
-    if (mounted.status !== 0) {
-      console.log('a full disk: not tried, this user may not mount a tmpfs');
-      return;
-    }
+    skip(mounted.status !== 0, 'this user may not mount a tmpfs');
     try {
       directory = join(small, 'tree');
       const before = await write({ a: 'old', conf: ['old', '100644', true] });
