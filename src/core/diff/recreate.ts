@@ -5,9 +5,9 @@ import type { Cause, FieldChange } from './change.ts';
 import { hashEquals, isFinished } from './containers.ts';
 import type { ServiceContext } from './context.ts';
 import { diffFields, isOnlyRehashed } from './fields.ts';
+import { findImageChange } from './images.ts';
 import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostParent, isExternalReplaced } from './namespaces.ts';
-import { findObservedImage } from './observed-index.ts';
 
 export function findRecreateReason(
   context: ServiceContext,
@@ -37,9 +37,8 @@ export function findRecreateReason(
   }
   const touched = findEditedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
-  const image = findObservedImage(index, service.image);
-  if (image && image.id !== container.imageId)
-    return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(image.id)}` };
+  const imageChange = findImageChange(context, service, container);
+  if (imageChange) return imageChange;
   if (service.parents.length > 0 && !isFinished(context, service, container, before)) {
     const parent = service.parents.find((name) => recreated.has(name));
     if (parent) return { cause: 'parent-recreated', detail: parent };
@@ -66,8 +65,6 @@ export function findRecreateReason(
   }
   return null;
 }
-
-const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);
 
 /** The engine can change these limits but cannot unset them, so the container has to be recreated. */
 function findUnremovableLimit(want: Resources, have: Resources): string | null {
