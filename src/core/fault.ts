@@ -71,6 +71,14 @@ export const FAULTS = {
     help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',
   },
   NETWORK_CONFLICT: { retry: 'manual', help: 'remove the manually created network, or declare it as external' },
+  NETWORK_IN_USE: {
+    retry: 'manual',
+    help: 'revert the change, or give the changed network a new `name` in every stack that uses it, in one commit; for a container that Windlass does not manage, run `docker network disconnect NETWORK CONTAINER`',
+  },
+  STACK_RENAMED: {
+    retry: 'manual',
+    help: 'to keep the data, set `name` in stack.yaml to the old name. If this really is a new stack, run `windlass prune OLD_NAME`: the old data is kept, and the new stack starts without it',
+  },
   PROJECT_CONFLICT: {
     retry: 'manual',
     help: 'set `adopt: true` on the stack to take over the project, or rename the stack',

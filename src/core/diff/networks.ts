@@ -1,8 +1,27 @@
 // Compares a stack's declared networks with those on the engine.
 import type { Desired } from '../state/desired.ts';
-import type { ObservedContainer } from '../state/observed.ts';
+import type { ObservedContainer, ObservedNetwork } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal, type NetworkDiff } from './context.ts';
 import type { ObservedIndex } from './observed-index.ts';
+
+const MAX_USERS_SHOWN = 5;
+
+/**
+ * Lists the attached containers that the network's project does not replace. Stopped containers of other projects count
+ * too, because they could not start without the network. One that never started knows the network only by name.
+ */
+export const listExternalUsers = (index: ObservedIndex, network: ObservedNetwork): readonly ObservedContainer[] =>
+  index.observed.containers.filter(
+    ({ project, oneOff, state, networks }) =>
+      (project !== network.project || (oneOff && state === 'running')) &&
+      networks.some(({ id, name }) => id === network.id || (id === '' && name === network.name)),
+  );
+
+function formatUsers(users: readonly ObservedContainer[]): string {
+  const names = users.map(({ name, project }) => (project === '' ? name : `${name} of ${project}`)).sort();
+  const more = names.length - MAX_USERS_SHOWN;
+  return `${names.slice(0, MAX_USERS_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
 
 export function diffNetworks(
   desired: Desired,
@@ -35,12 +54,13 @@ export function diffNetworks(
       add('remove-network', 'network-duplicate', { name: other.name, id: other.id, detail: other.id.slice(0, 12) });
     if (best.project !== desired.project)
       add('refuse', 'network-unlabelled', { name: network.name, detail: 'remove it, or declare it as external' });
-    else if (best.configHash !== '' && network.hash !== '' && best.configHash !== network.hash)
+    else if (best.configHash !== '' && network.hash !== '' && best.configHash !== network.hash) {
       changed.add(network.name);
-    else if (best.internal !== network.internal) {
-      const externalContainer = index.observed.containers.find(
-        (container) => container.project !== desired.project && container.networks.some((net) => net.id === best.id),
-      );
+      // Compose stops the stack's containers before it finds out that the engine will not remove the network.
+      const users = listExternalUsers(index, best);
+      if (users.length > 0) add('refuse', 'network-in-use', { name: network.name, detail: formatUsers(users) });
+    } else if (best.internal !== network.internal) {
+      const [externalContainer] = listExternalUsers(index, best);
       if (externalContainer)
         warnings.push(
           `network ${network.name} was recreated manually with different options, but is kept because ${externalContainer.name} uses it`,

@@ -26,6 +26,8 @@ export const FAULT_REASONS = {
   OVERLAY_UNAVAILABLE: 'Failed',
   OVERLAY_CONFLICT: 'Failed',
   NETWORK_CONFLICT: 'Conflict',
+  NETWORK_IN_USE: 'Conflict',
+  STACK_RENAMED: 'Conflict',
   PROJECT_CONFLICT: 'Conflict',
   SERVICE_UNHEALTHY: 'Unhealthy',
   SERVICE_CRASHED: 'CrashLoop',

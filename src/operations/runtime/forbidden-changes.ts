@@ -7,6 +7,7 @@ const REFUSALS: Partial<Record<Cause, FaultCode>> = {
   'foreign-project': 'PROJECT_CONFLICT',
   'volume-changed': 'VOLUME_CHANGED',
   'network-unlabelled': 'NETWORK_CONFLICT',
+  'network-in-use': 'NETWORK_IN_USE',
 };
 
 /**
