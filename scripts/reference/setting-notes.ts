@@ -21,6 +21,7 @@ const STACK_SETTINGS: Notes = {
   node: [NODE, 'local'],
   runtime: 'only `compose` is supported',
   drift: 'whether the controller repairs, reports or ignores drift',
+  healStoppedAfter: ['how long the controller leaves a deliberately stopped or paused container alone', '0s'],
   onFailure: 'whether a failed deploy stays in place or is rolled back',
   timeout: 'the time limit of a deploy; overrides `reconcile.timeout`',
   ...under('windows[]', WINDOW),

@@ -621,7 +621,7 @@ describe.each([
       expect(await getContainer(target.project, 'a')).toMatchObject({ id: first.id, state: 'running' });
     });
 
-    test('down removes networks and containers, including those that Compose ignores, and keeps volumes', async () => {
+    test('down removes networks and containers, and keeps volumes and the containers that Compose ignores', async () => {
       const target = world.project();
       await up(target, file({ a: service({ volumes: ['data:/data'] }) }, { volumes: { data: { labels: testLabel } } }));
       await world.operator.createContainer(`${target.project}-unseen`, {
@@ -630,7 +630,9 @@ describe.each([
       });
       await world.runtime.down(target.project, signal());
       const after = await world.runtime.observe({ inspect: 'known' });
-      expect(after.containers.filter((container) => container.project === target.project)).toEqual([]);
+      expect(after.containers.filter(({ project }) => project === target.project).map(({ name }) => name)).toEqual([
+        `${target.project}-unseen`,
+      ]);
       expect(after.networks.filter((network) => network.project === target.project)).toEqual([]);
       expect(after.volumes.filter((volume) => volume.project === target.project)).toHaveLength(1);
       await world.runtime.down(target.project, signal());

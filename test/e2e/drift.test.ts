@@ -116,7 +116,7 @@ describe('drift on the real engine', () => {
       { repair: 'recreate', service: 'web', cause: 'network-missing' },
       [`${P}-web-1`],
     ));
-  it('removes a container that has the project labels but was not created by Compose', async () => {
+  it('leaves a container that has the project labels but was not created by Compose', async () => {
     docker(
       'run',
       '-d',
@@ -132,9 +132,10 @@ describe('drift on the real engine', () => {
       '1000',
     );
     const plan = await fleet.windlass('plan', '--detailed-exitcode');
-    expect(plan.out).toMatch(/remove db \(wlt-drift-stranger\)/);
+    expect(plan.code).toBe(0);
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
-    expect(Object.keys(containersOf(P))).not.toContain(`${P}-stranger`);
+    expect(Object.keys(containersOf(P))).toContain(`${P}-stranger`);
+    docker('rm', '-f', `${P}-stranger`);
   });
   it('follows a tag that moved on the engine, and back', async () => {
     const originalImage = docker('image', 'inspect', '-f', '{{.Id}}', 'windlass-test/drift:1');

@@ -187,7 +187,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       );
       if (signal.aborted) throw toAbortFault(signal);
       if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
-      // Compose ignores containers without a config hash label, so remove whatever is left.
+      // Remove what is left of Compose's containers and of jobs. Others with the project label stay, as after `down`.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
       const containers = await client.json<readonly ApiContainer[]>({
         method: 'GET',
@@ -195,7 +195,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         query: { ...query, all: 1 },
         signal,
       });
-      for (const { Id } of containers) await removeContainer(Id, signal);
+      for (const { Id, Labels } of containers)
+        if (Labels?.[composeLabel.configHash] || Labels?.[composeLabel.oneOff] === 'True')
+          await removeContainer(Id, signal);
       const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', query, signal });
       for (const { Id } of networks) {
         const users = await client.json<readonly ApiContainer[]>({

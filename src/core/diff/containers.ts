@@ -52,9 +52,10 @@ export function isFinished(
   if (container.state !== 'exited' || container.exitCode !== 0) return false;
   if (!/^(no|on-failure)/.test(service.resources.restart)) return false;
   if (service.oneShot !== null) return service.oneShot;
-  if (container.stoppedByHand) return false;
-  if (service.fields['restart'] === 'no') return true;
   if (before && before.hash === service.hash && context.applied?.roles[service.name] === 'completed') return true;
+  if (container.stoppedByHand) return false;
+  // This may also be a server that a reboot stopped, which the health check reports. Starting it could repeat a job.
+  if (service.fields['restart'] === 'no') return true;
   // Without other evidence, a clean exit counts as completion unless the service was running after the last deploy.
   return context.applied?.roles[service.name] !== 'running';
 }

@@ -14,6 +14,10 @@ export interface DiffInput {
    * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.
    */
   readonly attempted: boolean;
+  /** An unfinished deploy of another desired state has changed containers, and this diff undoes it. */
+  readonly isReverting?: boolean;
+  /** All services of the Compose files, including those whose profile is not enabled. */
+  readonly declaredServices?: readonly string[] | undefined;
   /** Absolute paths of the mounted files that were edited after Windlass wrote them. */
   readonly edited: readonly string[];
   /**

@@ -11,6 +11,7 @@ import { isOnlyRehashed } from './fields.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks } from './networks.ts';
 import { findObservedImage, type ObservedIndex } from './observed-index.ts';
+import { staysCompleted } from './one-shots.ts';
 import { diffService, restartDependents } from './services.ts';
 import { diffVolumes, findReplacedVolumes } from './volumes.ts';
 
@@ -67,13 +68,18 @@ export function diffStack(input: DiffInput): StackDiff {
     started: new Set(),
     kept: new Map(),
   };
-  for (const service of sortParentsFirst(desired.services)) diffService(context, service);
+  for (const service of sortParentsFirst(desired.services)) {
+    const own = containers.filter((container) => container.service === service.name);
+    if (staysCompleted(context, service, own)) context.kept.set(service.name, own);
+    else diffService(context, service);
+  }
   restartDependents(context, changes);
 
   const wanted = new Set(desired.services.map((service) => service.name));
-  for (const container of containers)
-    if (!wanted.has(container.service))
-      add('remove', container.configHash === '' ? 'not-by-compose' : 'service-removed', identifyContainer(container));
+  const unwanted = containers.filter((container) => !wanted.has(container.service));
+  const startedManually = unwanted.filter((container) => isOfDisabledProfile(input, container));
+  for (const container of unwanted)
+    if (!startedManually.includes(container)) add('remove', 'service-removed', identifyContainer(container));
 
   for (const network of desired.networks) {
     if (network.external) continue;
@@ -92,7 +98,9 @@ export function diffStack(input: DiffInput): StackDiff {
   for (const network of index.networks.get(desired.project) ?? []) {
     if (declaredNetworks.has(network.name)) continue;
     const externalContainer = index.observed.containers.find(
-      (container) => container.project !== desired.project && container.networks.some((net) => net.id === network.id),
+      (container) =>
+        (container.project !== desired.project || startedManually.includes(container)) &&
+        container.networks.some((net) => net.id === network.id),
     );
     if (externalContainer)
       warnings.push(
@@ -118,6 +126,17 @@ export function diffStack(input: DiffInput): StackDiff {
     ...(leaves.length > 0 ? { leaves } : {}),
     observedDigest: digestObserved(desired, index, containers),
   };
+}
+
+/**
+ * `docker compose up --remove-orphans` leaves the containers of a service whose profile is not enabled. They are
+ * removed only if Windlass deployed the service itself.
+ */
+function isOfDisabledProfile(input: DiffInput, container: ObservedContainer): boolean {
+  const { applied, desired, declaredServices, isReverting } = input;
+  if (!declaredServices?.includes(container.service)) return false;
+  if (isReverting && container.workingDir === desired.projectDir) return false;
+  return !applied?.desired.services.some(({ name }) => name === container.service);
 }
 
 function classifyDiff(

@@ -30,7 +30,17 @@ export function normalizeImageTag(image: string): string {
   return /:[^/]*$/.test(name) ? name : `${name}:latest`;
 }
 
-export function indexObserved(observed: Observed): ObservedIndex {
+/**
+ * Compose ignores a container without its config hash label, so the container belongs to no project. Apps give the
+ * project label to containers that they start, and `docker run` inherits it from an image that Compose built.
+ */
+const disownIfExternal = (container: ObservedContainer): ObservedContainer =>
+  container.project !== '' && container.configHash === '' && !container.oneOff
+    ? { ...container, project: '', service: '' }
+    : container;
+
+export function indexObserved(reported: Observed): ObservedIndex {
+  const observed = { ...reported, containers: reported.containers.map(disownIfExternal) };
   const images = new Map<string, ObservedImage>();
   for (const image of observed.images) {
     images.set(image.id, image);

@@ -98,6 +98,12 @@ export interface LoadedStack {
   readonly prune: boolean;
   readonly adopt: boolean;
   readonly onFailure: OnFailure;
+  /** How long a deliberately stopped or paused container is left alone. */
+  readonly healStoppedAfterMs: number;
+  /** How often the controller runs a failing one-shot service per revision. */
+  readonly oneShotAttempts: number;
+  /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
+  readonly declaredServices?: readonly string[];
   /** If null, the controller's timeout applies. */
   readonly timeoutMs: number | null;
   /** If empty, the controller's deploy windows apply. */

@@ -40,8 +40,20 @@ export interface Attempt {
   readonly converged: boolean;
   /** Set before the first converge and kept across retries: the containers may no longer match the applied state. */
   readonly touched?: boolean;
+  /** Set if this attempt replaced one of another desired state that had already changed containers. */
+  readonly followsPartialDeploy?: boolean;
+  /** How often a one-shot service has failed at this revision and digest. */
+  readonly oneShotFailures?: number;
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
+
+/** Whether containers may come from an unfinished deploy of a desired state other than `digest`. */
+export const hasPartialDeploy = (attempt: Attempt | null, digest: string): boolean =>
+  attempt?.touched === true && (attempt.digest !== digest || attempt.followsPartialDeploy === true);
+
+/** A new commit or desired state starts the count again. */
+export const countOneShotFailures = (attempt: Attempt | null, revision: string, digest: string): number =>
+  attempt?.revision === revision && attempt.digest === digest ? (attempt.oneShotFailures ?? 0) : 0;
 
 /** Pauses the reconciliation of a stack. The operator or an operation on data sets it. */
 export interface Hold {

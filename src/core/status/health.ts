@@ -1,6 +1,7 @@
 // Assesses a stack's health from its observed containers, in every reconcile and repeatedly while a deploy settles.
 
 import { isFinished } from '../diff/containers.ts';
+import { findAppliedRole, hasCompleted } from '../diff/one-shots.ts';
 import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
@@ -17,6 +18,11 @@ export interface Health {
   readonly state: 'healthy' | 'waiting' | 'failed';
   readonly problems: readonly HealthProblem[];
   readonly roles: Readonly<Record<string, 'running' | 'completed'>>;
+  /**
+   * The services with `restart: "no"` that were running after the last deploy and have exited with 0 since. Each is
+   * either a slow job or a server that is down, so it fails no deploy, but keeps the stack from being Ready.
+   */
+  readonly unexplainedExits?: readonly string[];
 }
 
 /**
@@ -29,7 +35,7 @@ function listRelevantContainers(
 ): readonly ObservedContainer[] {
   const hasExited = (container: ObservedContainer): boolean =>
     container.state === 'exited' || container.state === 'dead';
-  const all = containers.filter((container) => container.service === service.name && container.configHash !== '');
+  const all = containers.filter((container) => container.service === service.name);
   const alive = new Set(all.filter((container) => !hasExited(container)).map((container) => container.number));
   return all
     .filter((container) => !hasExited(container) || !alive.has(container.number))
@@ -46,6 +52,7 @@ export function assessHealth(
 ): Health {
   const problems: HealthProblem[] = [];
   const roles: Record<string, 'running' | 'completed'> = {};
+  const unexplainedExits = new Set<string>();
   let failed = false;
   const addProblem = (
     service: DesiredService,
@@ -64,12 +71,18 @@ export function assessHealth(
   };
   for (const service of desired.services) {
     const replicas = listRelevantContainers(service, containers);
+    if (hasCompleted({ applied, desired }, service, replicas)) {
+      roles[service.name] = 'completed';
+      continue;
+    }
     if (replicas.length < service.replicas)
       addProblem(service, null, 'SETTLE_TIMEOUT', `has ${replicas.length} of ${service.replicas} containers`, false);
     const appliedService = applied?.desired.services.find((candidate) => candidate.name === service.name);
     for (const container of replicas) {
       if (isFinished({ applied }, service, container, appliedService)) {
-        roles[service.name] = 'completed';
+        const isUnexplained = service.oneShot === null && findAppliedRole({ applied, desired }, service) === 'running';
+        if (isUnexplained) unexplainedExits.add(service.name);
+        roles[service.name] = isUnexplained ? 'running' : (roles[service.name] ?? 'completed');
         continue;
       }
       roles[service.name] = 'running';
@@ -92,5 +105,22 @@ export function assessHealth(
         addProblem(service, container, 'SETTLE_TIMEOUT', 'has not completed yet', false);
     }
   }
-  return { state: failed ? 'failed' : problems.length > 0 ? 'waiting' : 'healthy', problems, roles };
+  return {
+    state: failed ? 'failed' : problems.length > 0 ? 'waiting' : 'healthy',
+    problems,
+    roles,
+    ...(unexplainedExits.size > 0 ? { unexplainedExits: [...unexplainedExits] } : {}),
+  };
+}
+
+/** Returns the health that the stack's conditions report. */
+export function summarizeHealth({ state, problems, unexplainedExits = [] }: Health) {
+  const messages = [
+    ...problems.map((problem) => problem.message),
+    ...unexplainedExits.map(
+      (service) =>
+        `service ${service} exited with code 0; set its x-windlass.oneShot to true if it is a job, or to false to have it restarted`,
+    ),
+  ];
+  return { state: unexplainedExits.length > 0 ? 'failed' : state, detail: messages.join('; ') };
 }

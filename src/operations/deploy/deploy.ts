@@ -3,7 +3,7 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
-import type { Applied } from '../../core/state/applied.ts';
+import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
@@ -142,7 +142,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.
       try {
-        if (attempt && !cancelled) store.putAttempt({ ...attempt, lastFault: { code: fault.code, message } });
+        if (attempt && !cancelled) store.putAttempt(withFailure(attempt, fault.code, message));
       } finally {
         finish(stack, superseded ? 'superseded' : cancelled ? 'cancelled' : 'failed', message);
       }
@@ -187,6 +187,11 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   if (wasCancelled)
     for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'cancelled before the deploy started'));
   return { digest: plan.digest, runs: [...runs.values()], failures, notStarted: notBegun, removed };
+}
+
+function withFailure(attempt: Attempt, code: Fault['code'], message: string): Attempt {
+  const counted = code === 'ONE_SHOT_FAILED' ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1 } : {};
+  return { ...attempt, ...counted, lastFault: { code, message } };
 }
 
 /** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
@@ -252,6 +257,7 @@ function recordStart(
   const before = store.attempt(evaluated.name);
   const isRetry = before?.digest === digest;
   const operation = determineDeployOperation(evaluated, before);
+  const oneShotFailures = countOneShotFailures(before, evaluated.snapshot.revision.commit, digest);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
   store.putAttempt({
     stack: evaluated.name,
@@ -263,6 +269,8 @@ function recordStart(
     completedPhases: isRetry ? before.completedPhases : [],
     converged: false,
     ...(before?.touched ? { touched: true } : {}),
+    ...(hasPartialDeploy(before, digest) ? { followsPartialDeploy: true } : {}),
+    ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     lastFault: null,
   });
   const record: RunRecord = {

@@ -11,6 +11,7 @@ import {
   listRequiredStacks,
 } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -182,6 +183,8 @@ export class StackEvaluator {
       applied,
       adopt: stack.adopt,
       attempted: attempt !== null,
+      isReverting: hasPartialDeploy(attempt, desired.digest),
+      declaredServices: stack.declaredServices,
       edited: await this.listEditedFiles({ stack, snapshot, resolved }),
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };

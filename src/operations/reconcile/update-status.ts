@@ -3,6 +3,7 @@ import { computeStatus } from '../../core/status/compute-status.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
+import { summarizeHealth } from '../../core/status/health.ts';
 import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -45,12 +46,7 @@ export function updateStackStatus(
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,
-    health: evaluated
-      ? {
-          state: evaluated.health.state,
-          detail: evaluated.health.problems.map((problem) => problem.message).join('; '),
-        }
-      : null,
+    health: evaluated ? summarizeHealth(evaluated.health) : null,
     ...(evaluated?.diff.situation === 'drift' ? { drift: evaluated.diff.changes.length } : {}),
     failures: result.failures,
     recentHeals: recentHeals(readHealTimes(deps, stack), nowMs).length,

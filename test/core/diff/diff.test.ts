@@ -117,9 +117,9 @@ describe('the drift matrix', () => {
       ['remove old: service-removed'],
     ],
     [
-      'a container with project labels that Compose did not create is removed',
+      'a container with project labels that Compose did not create is left alone',
       { index: observed([container(), container({ id: 'c2', name: 'x', service: 'web', configHash: '' })]) },
-      ['remove web: not-by-compose'],
+      [],
     ],
     [
       'the leftover of an interrupted recreate is removed',

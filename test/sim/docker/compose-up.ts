@@ -53,7 +53,9 @@ export async function simulateUp(engine: SimEngine, clock: Clock, input: UpInput
 
 export function simulateDown(engine: SimEngine, project: string): void {
   for (const container of [...engine.containers.values()]) {
-    if (container.spec.labels[composeLabel.project] === project) engine.remove(container);
+    const { labels } = container.spec;
+    const isOwn = Boolean(labels[composeLabel.configHash]) || labels[composeLabel.oneOff] === 'True';
+    if (labels[composeLabel.project] === project && isOwn) engine.remove(container);
   }
   for (const network of [...engine.networks.values()]) {
     const isUsed = [...engine.containers.values()].some(

@@ -22,6 +22,7 @@ export const stackSettingFields = {
   node: Type.Optional(Name),
   runtime: Type.Optional(oneOf(['compose', 'swarm'], { description: '`compose` or `swarm`', default: 'compose' })),
   drift: Type.Optional(oneOf(['heal', 'warn', 'off'], { description: '`heal`, `warn` or `off`', default: 'heal' })),
+  healStoppedAfter: Type.Optional(Duration),
   prune: Type.Optional(
     Type.Boolean({
       description: 'true or false: whether to remove the containers when the stack is deleted from git',
@@ -36,6 +37,14 @@ export const stackSettingFields = {
     }),
   ),
   onFailure: Type.Optional(oneOf(['hold', 'rollback'], { description: '`hold` or `rollback`', default: 'hold' })),
+  oneShotAttempts: Type.Optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: 1_000,
+      description: 'the number of times that a failing one-shot service runs per revision before the stack stalls',
+      default: 3,
+    }),
+  ),
   timeout: Type.Optional(Duration),
   windows: Type.Optional(
     Type.Array(Window, {

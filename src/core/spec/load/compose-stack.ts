@@ -78,6 +78,7 @@ export function buildComposeStack(
     hooks: (doc?.hooks ?? {}) as LoadedStack['hooks'],
     jobs: Object.fromEntries(jobs),
     extensions: project.extensions,
+    ...(project.services ? { declaredServices: project.services } : {}),
     warnings: filterWarnings(diagnostics),
   };
   return { ...declaration, stack, diagnostics };

@@ -27,6 +27,8 @@ export type StackSettings = Pick<
   | 'prune'
   | 'adopt'
   | 'onFailure'
+  | 'healStoppedAfterMs'
+  | 'oneShotAttempts'
   | 'timeoutMs'
   | 'windows'
   | 'backup'
@@ -57,6 +59,8 @@ export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | 
     prune: setting('prune') ?? true,
     adopt: setting('adopt') ?? false,
     onFailure: setting('onFailure') ?? 'hold',
+    healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
+    oneShotAttempts: setting('oneShotAttempts') ?? 3,
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
     windows: (setting('windows') ?? []).map(parseWindow),
     backup: doc?.backup ?? null,

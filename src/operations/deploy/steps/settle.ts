@@ -74,9 +74,11 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
 }
 
 async function createHealthFault(deps: Dependencies, problems: readonly HealthProblem[]): Promise<Fault> {
-  const [worst] = [...problems].sort(
-    (a, b) => Number(a.code === 'SETTLE_TIMEOUT') - Number(b.code === 'SETTLE_TIMEOUT'),
-  );
+  // A failed one-shot comes first, because its code limits the retries.
+  const worst =
+    problems.find(({ code }) => code === 'ONE_SHOT_FAILED') ??
+    problems.find(({ code }) => code !== 'SETTLE_TIMEOUT') ??
+    problems[0];
   if (!worst) return new Fault('SETTLE_TIMEOUT', 'the stack did not settle in time');
   const tail = worst.containerId ? await readLogTail(deps, worst.containerId) : [];
   return new Fault(worst.code, problems.map((problem) => problem.message).join('; '), {
