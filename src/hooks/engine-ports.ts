@@ -1,4 +1,5 @@
 // Implements the hook ports (scaling, health, jobs, exec and HTTP) for one stack on a container engine.
+import { hasComposeHooks } from '../core/diff/compose-hooks.ts';
 import { Fault } from '../core/fault.ts';
 import type { HttpCall } from '../core/hook/job.ts';
 import { jobVolumesKey } from '../core/render/mounts/decrypted-mounts.ts';
@@ -84,17 +85,22 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     const missing = count - filterAlive(existing).length;
     if (missing < 0) return stopSurplus(service, count, signal);
     const idle = existing.filter((container) => container.state === 'exited' || container.state === 'created');
-    for (const container of idle.slice(0, Math.max(0, missing))) await runtime.start(container.id, signal);
-    if (missing <= idle.length) return;
     const definition = desired.services.find((candidate) => candidate.name === service);
+    // Only Compose runs `pre_start` and `post_start` hooks.
+    const startable = definition && hasComposeHooks(definition) ? [] : idle.slice(0, missing);
+    for (const container of startable) await runtime.start(container.id, signal);
+    if (missing === startable.length) return;
     if (!definition) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
     const model = await stack.model(signal);
+    // Compose would remove the containers beyond its replica count.
+    const total = Math.max(count, existing.length);
     await runtime.up({
       project: desired.project,
       projectDir: desired.projectDir,
-      model: count > definition.replicas ? withReplicas(model, service, count) : model,
+      model: total > definition.replicas ? withReplicas(model, service, total) : model,
       services: [service],
       forceRecreate: false,
+      noRecreate: true,
       signal,
     });
     // Compose creates the project's full replica count, which may exceed the count that the hook asked for.

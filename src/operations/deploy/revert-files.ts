@@ -1,4 +1,4 @@
-// Reverts the project folder after a deploy that failed before it changed any container.
+// Reverts the project folder after a deploy that failed before it replaced any server, as after a failed migration.
 // Otherwise the old containers would see the failed revision's files through their bind mounts.
 import { asFault } from '../../core/fault.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -26,8 +26,8 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
   const { store } = deps;
   const { commit } = evaluated.snapshot.revision;
   const applied = store.applied(name);
-  // Once converge has begun, some containers may be of the new revision.
-  if (!applied || store.attempt(name)?.touched) return;
+  const attempt = store.attempt(name);
+  if (!applied || (attempt?.touched && attempt.converged)) return;
   const [failed, running] = [
     `the failed revision ${commit.slice(0, 7)}`,
     `the running revision ${applied.revision.slice(0, 7)}`,
@@ -39,9 +39,13 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     const snapshot = await ctx.reader.read(applied.revision);
     const stack = snapshot.fleet.stacks.get(name);
     if (stack && areFilesWritten(deps, stack)) return;
-    const before = await ctx.evaluator.evaluateStack(name, snapshot, evaluated.index);
+    const index = attempt?.touched
+      ? await ctx.forStack(evaluated.stack).observer.observe([evaluated.resolved.desired.project])
+      : evaluated.index;
+    const before = await ctx.evaluator.evaluateStack(name, snapshot, index);
     if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
+    if (attempt?.touched && hasReplacedServers(before, evaluated)) return;
     const conflicts = await rewriteAppliedFiles(run, before);
     if (conflicts.length === 0) return;
     const more = conflicts.length > MAX_FILES_SHOWN ? [`and ${conflicts.length - MAX_FILES_SHOWN} more`] : [];
@@ -51,4 +55,14 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
   } catch (error) {
     emitWarning(`cannot revert the files from ${failed} to ${running}: ${asFault(error, 'FILES_FAILED').message}`);
   }
+}
+
+/** Whether a service that mounts files from git, other than a one-shot, already runs with the failed revision. */
+function hasReplacedServers(applied: EvaluatedStack, failed: EvaluatedStack): boolean {
+  const { services } = failed.resolved.desired;
+  return applied.diff.changes.some(
+    ({ repair, cause, service }) =>
+      (repair === 'recreate' || repair === 'remove' || cause === 'content-changed') &&
+      services.some(({ name, oneShot, mounts }) => name === service && oneShot !== true && mounts.length > 0),
+  );
 }

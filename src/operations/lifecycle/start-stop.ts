@@ -1,7 +1,8 @@
 // Starts, stops or restarts a whole stack on the operator's command. No Windlass hooks run, and the lease keeps the
 // controller out.
 
-import { hasComposeHooks, listProjectContainers } from '../../core/diff/containers.ts';
+import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -50,6 +51,12 @@ export async function runLifecycleAction(
     const containers = orderContainers(listProjectContainers(index, applied?.project ?? stack), applied, action);
     if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
     const compose = await loadComposeHookInput(ctx, applied, signal);
+    const gated = new Set(applied?.desired.services.filter(hasPreStartHooks).map((service) => service.name));
+    if (action !== 'stop' && compose.up === null && gated.size > 0)
+      throw new Fault(
+        'COMPOSE_FAILED',
+        `cannot ${action} ${stack} without the pre_start hooks of ${[...gated].join(', ')}: ${compose.loadError}`,
+      );
     if (action === 'stop')
       deps.store.putHold(stack, {
         kind: 'stopped',
@@ -77,6 +84,8 @@ export async function runLifecycleAction(
         const restart = () => deps.engine.stopServices(up).then(start);
         if (action === 'stop') await deps.engine.stopServices(up);
         else if (action === 'start') await start();
+        // Recovery would start a recorded container without its `pre_start` hooks. Healing starts it with them.
+        else if (gated.has(container.service)) await restart();
         else {
           const running = replicas.filter((replica) => isAffected(action, replica, false)).map(({ id }) => id);
           await withQuiesceRecord(ctx, stack, running, restart);
@@ -104,7 +113,7 @@ function orderContainers(
 }
 
 interface ComposeHookInput {
-  /** The services with `post_start` or `pre_stop` hooks, which only Compose can run. */
+  /** The services with `pre_start`, `post_start` or `pre_stop` hooks, which only Compose can run. */
   readonly hooked: ReadonlySet<string>;
   /** The input for Compose. Null if no service has such hooks, or if the deployed model cannot be loaded. */
   readonly up: Omit<UpInput, 'services' | 'forceRecreate'> | null;

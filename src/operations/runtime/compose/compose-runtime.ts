@@ -1,5 +1,6 @@
 // Runs a stack as a Compose project on one engine.
-import { hasComposeHooks, listProjectContainers } from '../../../core/diff/containers.ts';
+import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
 import type { Applied } from '../../../core/state/applied.ts';
@@ -10,6 +11,7 @@ import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 import type { EngineObserver } from '../engine-observer.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
+import { ConvergeRun } from './converge-run.ts';
 
 export class ComposeRuntime implements StackRuntime {
   readonly #deps: Dependencies;
@@ -29,7 +31,7 @@ export class ComposeRuntime implements StackRuntime {
   }
 
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
-    return converge(this.#deps, stack, ctx);
+    return converge(new ConvergeRun(this.#deps, this.#observer, stack, ctx));
   }
 
   async *scale(
@@ -51,7 +53,15 @@ export class ComposeRuntime implements StackRuntime {
       if (!needsCompose) for (const extra of containers.slice(after)) await engine.remove(extra.id, signal);
       if (containers.length < after || (needsCompose && containers.length > after)) {
         const model = withReplicaCounts(await stack.resolved.model(signal), new Map([[service, after]]));
-        await engine.up({ project, projectDir, model, services: [service], forceRecreate: false, signal });
+        await engine.up({
+          project,
+          projectDir,
+          model,
+          services: [service],
+          forceRecreate: false,
+          noRecreate: true,
+          signal,
+        });
       }
       yield { service, before: containers.length, after };
     }

@@ -190,7 +190,7 @@ describe('one apply', () => {
     const [web, other] = [idOf('shop-web-1'), sim.world.container('shop-other-1').startOrder];
     sim.source.push({ [FILE]: restarting(2) });
     await applied();
-    expect(lastCalls).toEqual(['stop shop-web-1', 'up shop: db web']);
+    expect(lastCalls).toEqual(['stop shop-web-1', 'up shop: db', 'up shop: db web']);
     expect(idOf('shop-web-1')).toBe(web);
     expect(sim.world.container('shop-web-1').startOrder).toBeGreaterThan(sim.world.container('shop-db-1').startOrder);
     expect(sim.world.container('shop-other-1').startOrder).toBe(other);

@@ -1,0 +1,122 @@
+// Creates and starts containers through Compose. The diff alone decides what is recreated, so each `up` either forces
+// the recreate or forbids it.
+import type { Change } from '../../../core/diff/change.ts';
+import { hasComposeHooks, hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
+import { listAnonymousMounts } from '../../../core/diff/containers.ts';
+import { startsContainer } from '../../../core/diff/stages.ts';
+import type { ConvergeRun } from './converge-run.ts';
+import { needsComposeScaleDown, removeContainers } from './removals.ts';
+import { applyOwners, listPendingOwners } from './volume-owners.ts';
+
+/** Makes the changes that need Compose, and returns the starts, restarts and signals that are left. */
+export async function createAndStart(run: ConvergeRun, changes: readonly Change[]): Promise<readonly Change[]> {
+  const { engine } = run.deps;
+  const removals = changes.filter((change) => change.repair === 'remove');
+  await removeContainers(
+    run,
+    removals.filter((change) => !needsComposeScaleDown(run, change)),
+  );
+  const created = changes.filter(({ repair }) => repair === 'create' || repair === 'recreate');
+  const composed = [...created, ...removals.filter((change) => needsComposeScaleDown(run, change))];
+  for (const change of composed) run.beginChange(change);
+  const services = new Set([...composed.map((change) => change.service), ...listComposeStarts(run, changes)]);
+  const dependents = changes.filter(
+    ({ cause, service }) =>
+      cause === 'dependency-anew' &&
+      run.getService(service).dependsOn.some((rule) => rule.restart && services.has(rule.service)),
+  );
+  if (services.size === 0) return changes;
+
+  // Load the model before anything stops, because that can fail.
+  const up = await run.buildUpInput([]);
+  const forced = new Set<string>();
+  for (const name of services) {
+    const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);
+    if (outdated.length === 0) continue;
+    if (!canReplaceSingly(run, name, changes)) forced.add(name);
+    else for (const { id } of outdated) if (id) await engine.remove(id, run.signal);
+  }
+  // Stop dependents first, as Compose does. After a crash, the next diff then finds them stopped and starts them.
+  for (const change of dependents) {
+    run.beginChange(change);
+    services.add(change.service);
+    if (hasComposeHooks(run.getService(change.service)))
+      await engine.stopServices({ ...up, services: [change.service] });
+    else if (change.id) await engine.stop(change.id, run.signal);
+  }
+  await runComposeUp(run, services, forced, (input) => engine.up({ ...up, ...input }));
+  return changes.filter(
+    (change) => !dependents.includes(change) && !(change.repair === 'start' && services.has(change.service)),
+  );
+}
+
+type Up = (input: {
+  services: string[];
+  forceRecreate?: boolean;
+  noRecreate?: boolean;
+  noStart?: boolean;
+}) => Promise<void>;
+
+/**
+ * Compose orders only the services of one call, and a forced call recreates all of them. So when some must be kept, the
+ * others are only created at first, and a second call starts them all.
+ */
+async function runComposeUp(
+  run: ConvergeRun,
+  services: ReadonlySet<string>,
+  forced: ReadonlySet<string>,
+  up: Up,
+): Promise<void> {
+  const owners = listPendingOwners(run, services);
+  const kept = [...services].filter(
+    (name) => !forced.has(name) && run.containers.some(({ service }) => service === name),
+  );
+  if (forced.size > 0) {
+    // Services without containers take part, because a recreated one may join their namespaces.
+    const names = [...services].filter((name) => !kept.includes(name));
+    const isComplete = kept.length === 0 && owners.length === 0;
+    await up({ services: names, forceRecreate: true, noRecreate: false, noStart: !isComplete });
+    if (isComplete) return;
+  }
+  if (owners.length > 0) {
+    await up({ services: [...services], noStart: true });
+    await applyOwners(run, owners);
+  }
+  await up({ services: [...services] });
+}
+
+/**
+ * Whether the outdated replicas can be removed and added again, which leaves the current ones running. Only Compose's
+ * own recreate carries an anonymous volume over, and Compose skips `pre_start` while any replica runs.
+ */
+function canReplaceSingly(run: ConvergeRun, name: string, changes: readonly Change[]): boolean {
+  const getRepair = (id: string) =>
+    run.changes.find((change) => change.id === id && /^(recreate|remove)$/.test(change.repair))?.repair;
+  const containers = run.containers.filter(({ service, configHash }) => service === name && configHash !== '');
+  const outdated = containers.filter(({ id }) => getRepair(id) === 'recreate');
+  return (
+    containers.some(({ id }) => getRepair(id) === undefined) &&
+    outdated.every((container) => listAnonymousMounts(container).length === 0) &&
+    !hasPreStartHooks(run.getService(name)) &&
+    !changes.some((change) => change.service === name && needsComposeScaleDown(run, change))
+  );
+}
+
+/** Lists the stopped services that Compose must start, because they have hooks or must start in dependency order. */
+function listComposeStarts(run: ConvergeRun, changes: readonly Change[]): readonly string[] {
+  const pending = new Set(changes.filter(startsContainer).map((change) => change.service));
+  const listPredecessors = (name: string): readonly string[] => {
+    const { parents, dependsOn } = run.getService(name);
+    return [...parents, ...dependsOn.map((rule) => rule.service)];
+  };
+  const needed = new Set([...pending].flatMap(listPredecessors));
+  return changes
+    .filter((change) => change.repair === 'start')
+    .map((change) => change.service)
+    .filter(
+      (name) =>
+        hasComposeHooks(run.getService(name)) ||
+        needed.has(name) ||
+        listPredecessors(name).some((other) => pending.has(other)),
+    );
+}

@@ -1,0 +1,73 @@
+// The state that the parts of one converge share.
+import { CAUSES, type Change } from '../../../core/diff/change.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
+import { diffNetworks } from '../../../core/diff/networks.ts';
+import type { Desired, DesiredService } from '../../../core/state/desired.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import type { UpInput } from '../../../ports/container-engine.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EngineObserver } from '../engine-observer.ts';
+import type { RunContext } from '../stack-runtime.ts';
+
+export class ConvergeRun {
+  readonly deps: Dependencies;
+  readonly evaluated: EvaluatedStack;
+  readonly desired: Desired;
+  /** The containers as the diff saw them. */
+  readonly containers: readonly ObservedContainer[];
+  readonly changes: readonly Change[];
+  readonly recreatedNetworks: ReadonlySet<string>;
+  readonly signal: AbortSignal;
+  readonly note: RunContext['note'];
+  readonly #observer: EngineObserver;
+
+  constructor(deps: Dependencies, observer: EngineObserver, evaluated: EvaluatedStack, ctx: RunContext) {
+    this.deps = deps;
+    this.evaluated = evaluated;
+    this.desired = evaluated.resolved.desired;
+    this.containers = listProjectContainers(evaluated.index, this.desired.project);
+    this.changes = evaluated.diff.changes;
+    const { changed, altered } = diffNetworks(this.desired, evaluated.index, this.containers, () => {}, []);
+    this.recreatedNetworks = new Set([...changed, ...altered]);
+    this.signal = ctx.signal;
+    this.note = (line) => ctx.note(line);
+    this.#observer = observer;
+  }
+
+  getService(name: string): DesiredService {
+    const service = this.desired.services.find((candidate) => candidate.name === name);
+    if (!service) throw new Error(`the desired state has no service ${name}`);
+    return service;
+  }
+
+  /** Logs a change that is about to be made. Throws if the deploy was cancelled. */
+  beginChange(change: Change): void {
+    this.signal.throwIfAborted();
+    this.note(`${change.repair} ${change.name}: ${CAUSES[change.cause]}${change.detail ? ` (${change.detail})` : ''}`);
+  }
+
+  /** Reads the service's current containers from the engine. */
+  async observeService(name: string): Promise<readonly ObservedContainer[]> {
+    const { project } = this.desired;
+    const containers = listProjectContainers(await this.#observer.observe([project]), project);
+    return containers.filter(({ service, configHash }) => service === name && configHash !== '');
+  }
+
+  /** The input of an `up` that recreates nothing. Compose's own comparison is never used: upgrades change its hashes. */
+  async buildUpInput(services: Iterable<string>): Promise<UpInput> {
+    const { project, projectDir } = this.desired;
+    const { signal, note } = this;
+    const model = await this.evaluated.resolved.model(signal);
+    return {
+      project,
+      projectDir,
+      model,
+      services: [...services],
+      forceRecreate: false,
+      noRecreate: true,
+      signal,
+      note,
+    };
+  }
+}

@@ -1,0 +1,85 @@
+// Repairs the names, networks and limits of existing containers through the Engine API.
+import type { Cause, Change } from '../../../core/diff/change.ts';
+import { getContainerName } from '../../../core/diff/containers.ts';
+import type { ConvergeRun } from './converge-run.ts';
+
+/**
+ * These networks are removed before any container starts, because their name is ambiguous or Compose would reuse them.
+ */
+const REMOVE_FIRST_CAUSES = new Set<Cause>(['network-duplicate', 'network-altered']);
+
+async function applyRepairs(
+  run: ConvergeRun,
+  repair: Change['repair'],
+  apply: (change: Change, id: string) => Promise<void>,
+  filter: (change: Change) => boolean = () => true,
+): Promise<void> {
+  for (const change of run.changes) {
+    if (change.repair !== repair || change.id === null || !filter(change)) continue;
+    run.beginChange(change);
+    await apply(change, change.id);
+  }
+}
+
+/** `removed` holds the IDs of the containers that were removed since the diff. */
+export async function repairInPlace(run: ConvergeRun, removed: ReadonlySet<string | null>): Promise<void> {
+  const { signal } = run;
+  const { engine } = run.deps;
+  await applyRepairs(run, 'unpause', (_change, id) => engine.unpause(id, signal));
+  await freeContainerNames(run, removed);
+  await applyRepairs(run, 'rename', (change, id) => engine.rename(id, change.argument, signal));
+  await applyRepairs(run, 'disconnect', (change, id) => engine.disconnect(id, change.argument, signal));
+  await applyRepairs(run, 'connect', async (change, id) => {
+    if (change.cause === 'alias-lost') await engine.disconnect(id, change.argument, signal);
+    await engine.connect(id, change.argument, change.aliases, signal);
+  });
+  await applyRepairs(run, 'update', (change, id) =>
+    engine.update(id, run.getService(change.service).resources, signal),
+  );
+  const detachAndRemove = async (_change: Change, network: string): Promise<void> => {
+    // A network cannot be removed while containers are attached. The containers that need it are recreated later.
+    for (const { id, networks } of run.evaluated.index.containers.get(run.desired.project) ?? [])
+      if (!removed.has(id) && networks.some((attached) => attached.id === network))
+        await engine.disconnect(id, network, signal);
+    await engine.removeNetwork(network, signal);
+  };
+  await applyRepairs(run, 'remove-network', detachAndRemove, ({ cause }) => REMOVE_FIRST_CAUSES.has(cause));
+}
+
+export const removeUnusedNetworks = (run: ConvergeRun): Promise<void> =>
+  applyRepairs(
+    run,
+    'remove-network',
+    (_change, id) => run.deps.engine.removeNetwork(id, run.signal),
+    ({ cause }) => !REMOVE_FIRST_CAUSES.has(cause),
+  );
+
+/** Gives a container a temporary name when another container of the same stack needs its current one. */
+async function freeContainerNames(run: ConvergeRun, removed: ReadonlySet<string | null>): Promise<void> {
+  const { desired } = run;
+  const remaining = run.containers.filter((container) => !removed.has(container.id));
+  const renamed = new Set<string>();
+  for (const change of run.changes) {
+    const service = desired.services.find((candidate) => candidate.name === change.service);
+    const changed = remaining.find((container) => container.id === change.id);
+    const wanted =
+      change.repair === 'rename'
+        ? change.argument
+        : change.repair === 'recreate' && service && changed
+          ? getContainerName(desired, service, changed.number)
+          : change.repair === 'create'
+            ? change.name
+            : null;
+    const holder = remaining.find(
+      (container) => container.name === wanted && container.id !== change.id && !renamed.has(container.id),
+    );
+    if (!holder) continue;
+    run.signal.throwIfAborted();
+    renamed.add(holder.id);
+    const temporaryName = `${holder.id.slice(0, 12)}_${holder.name}`;
+    run.note(
+      `rename ${holder.name}: another container of the stack needs its name (${holder.name} → ${temporaryName})`,
+    );
+    await run.deps.engine.rename(holder.id, temporaryName, run.signal);
+  }
+}

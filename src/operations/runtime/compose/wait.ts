@@ -1,0 +1,55 @@
+// Waits for containers between the stages of a converge. The deploy step's deadline limits each wait.
+import { Fault, type FaultCode } from '../../../core/fault.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { readLogTail } from '../log-tail.ts';
+import type { ConvergeRun } from './converge-run.ts';
+
+const POLL_MS = 200;
+
+const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' || state === 'dead';
+
+async function createContainerFault(
+  run: ConvergeRun,
+  code: FaultCode,
+  { id, service, exitCode }: ObservedContainer,
+  problem: string,
+): Promise<Fault> {
+  const log = await readLogTail(run.deps, id);
+  return new Fault(code, `service ${service} ${problem}`, {
+    data: { service, ...(exitCode === null ? {} : { exitCode }), ...(log.length > 0 ? { log } : {}) },
+  });
+}
+
+/** A one-shot service that its restart policy starts again has not failed yet, as in Compose. */
+export async function waitUntilCompleted(run: ConvergeRun, service: string): Promise<void> {
+  if (run.getService(service).replicas === 0) return;
+  run.note(`wait until ${service} has completed`);
+  for (;;) {
+    const containers = await run.observeService(service);
+    if (containers.length === 0)
+      throw new Fault('ONE_SHOT_FAILED', `service ${service} was removed before it completed`, { data: { service } });
+    const failed = containers.find((container) => hasExited(container) && container.exitCode !== 0);
+    if (failed) throw await createContainerFault(run, 'ONE_SHOT_FAILED', failed, `exited with code ${failed.exitCode}`);
+    if (containers.every(hasExited)) return;
+    await run.deps.clock.sleep(POLL_MS, run.signal);
+  }
+}
+
+export async function waitUntilHealthy(run: ConvergeRun, service: string): Promise<void> {
+  for (;;) {
+    const containers = await run.observeService(service);
+    for (const container of containers) await assertNotFailed(run, container);
+    if (containers.every(isReady)) return;
+    await run.deps.clock.sleep(POLL_MS, run.signal);
+  }
+}
+
+const isReady = ({ state, health }: ObservedContainer): boolean =>
+  state === 'running' && (health === 'healthy' || health === 'none');
+
+async function assertNotFailed(run: ConvergeRun, container: ObservedContainer): Promise<void> {
+  if (hasExited(container))
+    throw await createContainerFault(run, 'SERVICE_CRASHED', container, `exited with code ${container.exitCode}`);
+  if (container.state === 'running' && container.health === 'unhealthy')
+    throw await createContainerFault(run, 'SERVICE_UNHEALTHY', container, 'is unhealthy');
+}
