@@ -1,7 +1,5 @@
 // Records what a saved plan was based on, so that the refusal of a stale plan can name what changed.
 import { createHash } from 'node:crypto';
-import { Type } from 'typebox';
-import { Value } from 'typebox/value';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
@@ -24,18 +22,13 @@ export interface StalePart {
   readonly reason: string;
 }
 
-const Text = Type.String();
-const BasisSchema = Type.Object({
-  deploy: Type.Array(
-    Type.Object({
-      stack: Text,
-      desired: Text,
-      observed: Text,
-      containers: Type.Array(Type.Object({ name: Text, state: Text, digest: Text })),
-    }),
-  ),
-  uninstall: Type.Array(Text),
-});
+/** The basis comes from a file that the operator may have edited. */
+function isPlanBasis(value: unknown): value is PlanBasis {
+  const { deploy, uninstall } = (value ?? {}) as Partial<PlanBasis>;
+  const hasContainers = (stack: Partial<StackBasis> | null): boolean =>
+    Array.isArray(stack?.containers) && stack.containers.every((container) => typeof container?.name === 'string');
+  return Array.isArray(uninstall) && Array.isArray(deploy) && deploy.every(hasContainers);
+}
 
 export const recordPlanBasis = ({ work, prunePlan }: PlanView): PlanBasis => ({
   deploy: work.map(recordStackBasis),
@@ -63,7 +56,7 @@ export function findStaleParts({ basis }: { readonly basis?: unknown }, view: Pl
   const uninstall = view.prunePlan.removable.map(({ stack }) => stack);
   const listNewUninstalls = (before: readonly string[]): StalePart[] =>
     uninstall.filter((stack) => !before.includes(stack)).map((stack) => ({ stack, reason: 'it would be uninstalled' }));
-  if (!Value.Check(BasisSchema, basis)) return [...view.work.map(describeWork), ...listNewUninstalls([])];
+  if (!isPlanBasis(basis)) return [...view.work.map(describeWork), ...listNewUninstalls([])];
   return [
     ...view.work.flatMap((planned) => {
       const before = basis.deploy.find(({ stack }) => stack === planned.name);
