@@ -48,12 +48,15 @@ export class Reporter {
     this.logEvent(publishEvent(deps, { stack, level, reason, message, revision: revision.commit }));
   }
 
-  /** Stores the stack's conditions, and returns when to reconcile it again. */
-  updateStatus(name: string, evaluated: EvaluatedStack | null, outcome: Outcome): ReconcileResult {
+  /**
+   * Stores the stack's conditions, and returns when to reconcile it again. Without an evaluation they describe
+   * `commit`, which defaults to the newest one.
+   */
+  updateStatus(name: string, evaluated: EvaluatedStack | null, outcome: Outcome, commit?: string): ReconcileResult {
     const { deps, revision, queue } = this.#options;
     const { requeue, event } = updateStackStatus(deps, name, {
       evaluated,
-      newest: revision.commit,
+      newest: commit ?? revision.commit,
       verified: revision.verified,
       outcome,
       failures: queue.failures(name),

@@ -41,6 +41,8 @@ export interface StackReconcilerParts {
 interface Reconcile {
   readonly name: string;
   readonly trigger: string;
+  /** The commit that is reconciled. A newer one may arrive meanwhile, and must not be blamed for its errors. */
+  readonly commit: string;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
 }
@@ -74,7 +76,12 @@ export class StackReconciler {
     const { monitor, resync } = this.#parts;
     const { snapshot } = revision;
     if (!snapshot || stop.aborted) return DONE;
-    const run: Reconcile = { name, trigger: [...triggers].join(', '), restoring: listUnfinishedRestores(deps) };
+    const run: Reconcile = {
+      name,
+      trigger: [...triggers].join(', '),
+      commit: snapshot.revision.commit,
+      restoring: listUnfinishedRestores(deps),
+    };
     let evaluation: StackEvaluation | undefined;
     let index: ObservedIndex;
     const wasLocked = isLockedExclusively(deps, name);
@@ -117,7 +124,7 @@ export class StackReconciler {
       : null;
     const healed =
       drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
-    const result = reporter.updateStatus(run.name, evaluated, outcome);
+    const result = reporter.updateStatus(run.name, evaluated, outcome, run.commit);
     return healed.kind === 'done' ? result : healed;
   }
 
@@ -200,7 +207,7 @@ export class StackReconciler {
       queue.add(name, 'rollback');
     else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
     if (healTimes) deps.state.stack.healTimes.put(name, healTimes);
-    const result = reporter.updateStatus(name, current, outcome);
+    const result = reporter.updateStatus(name, current, outcome, run.commit);
     if (fault === null)
       for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)
         if (listDeclaredDependencies(stack).includes(name)) queue.add(dependent, `provider ${name} is ready`);
