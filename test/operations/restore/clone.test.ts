@@ -538,13 +538,13 @@ describe('a move', () => {
     // Git still declares the held source. It must not claim the port, whether or not the target is running.
     const cliCtx = new OperationContext(world.sim.deps);
     const before = await world.sim.run(createPlan(cliCtx));
-    expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop judged']);
+    expect(before.evaluations.map(({ kind, name }) => `${name} ${kind}`)).toEqual(['shop evaluated']);
     expect([...before.held.keys()]).toEqual(['shop']);
     world.sim.source.push({ ...PUBLISHED, 'stacks/zoo/compose.yaml': PUBLISHED['stacks/shop/compose.yaml'] });
     for (const isUp of [true, false]) {
       if (!isUp) world.sim.world.stop('zoo-web-1');
-      const { evaluations: surveyed } = await world.sim.run(createPlan(cliCtx));
-      expect(surveyed.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop judged', 'zoo judged']);
+      const { evaluations } = await world.sim.run(createPlan(cliCtx));
+      expect(evaluations.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop evaluated', 'zoo evaluated']);
     }
     world.sim.deps.store.deleteHold('shop', 'held', '');
     world.sim.world.start('zoo-web-1');
