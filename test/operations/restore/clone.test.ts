@@ -544,7 +544,10 @@ describe('a move', () => {
     for (const isUp of [true, false]) {
       if (!isUp) world.sim.world.stop('zoo-web-1');
       const { evaluations } = await world.sim.run(createPlan(cliCtx));
-      expect(evaluations.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual(['shop evaluated', 'zoo evaluated']);
+      expect(evaluations.map(({ kind, name }) => `${name} ${kind}`).sort()).toEqual([
+        'shop evaluated',
+        'zoo evaluated',
+      ]);
     }
     world.sim.deps.store.deleteHold('shop', 'held', '');
     world.sim.world.start('zoo-web-1');
