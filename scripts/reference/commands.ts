@@ -9,7 +9,7 @@ import { code, escapeText, linkToHeading, table } from './markdown.ts';
 const EXIT_MEANINGS: Readonly<Record<(typeof EXIT)[keyof typeof EXIT], string>> = {
   [EXIT.done]: 'done',
   [EXIT.failed]: 'failed; also an `apply` that skipped an invalid stack and deployed the others',
-  [EXIT.changes]: 'changes are present (`windlass diff`, `windlass plan --detailed-exitcode`)',
+  [EXIT.changes]: 'changes are present (`windlass diff`, `windlass plan --detailed-exitcode`) or must wait (`windlass run --once`)',
   [EXIT.usage]: 'wrong usage or an invalid file',
   [EXIT.declined]: 'the confirmation was declined',
   [EXIT.refused]: 'refused by trust or policy',

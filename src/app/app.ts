@@ -39,7 +39,7 @@ import { waitForStack } from './stacks/wait.ts';
 import { findController } from './system/controller-link.ts';
 import { runDoctor } from './system/doctor/doctor.ts';
 import { listLocks, unlockStack } from './system/locks.ts';
-import { runController } from './system/run-controller.ts';
+import { runController, runControllerOnce } from './system/run-controller.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { getTrustStatus } from './trust/status.ts';
@@ -133,6 +133,7 @@ export class App {
       nowMs: (): number => deps.clock.nowMs(),
       controller: expose(ctx, findController),
       runController: expose(ctx, runController),
+      runControllerOnce: expose(ctx, runControllerOnce),
       locks: expose(ctx, listLocks),
       unlock: expose(ctx, unlockStack),
       doctor: expose(ctx, runDoctor),

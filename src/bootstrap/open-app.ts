@@ -29,7 +29,7 @@ export async function openApp(
       { ...flags, source: findEnclosingClone('.'), ref: flags['ref'] ?? 'HEAD' },
       { detached },
     );
-  const { source, unsupported, pollMs, intervalMs, ...configured } = settings;
+  const { source, unsupported, pollMs, intervalMs, schedule, ...configured } = settings;
   if (unsupported.length > 0) warn(`warning: windlass.yaml: ignoring unsupported settings: ${unsupported.join(', ')}`);
   if (source === null && needs !== 'state') throw new UsageError(`${NO_SOURCE}\n  help     ${NO_SOURCE_HELP}`);
   const [{ openDependencies }, { App }] = await Promise.all([import('./dependencies.ts'), import('../app/app.ts')]);
@@ -64,6 +64,7 @@ export async function openApp(
     app: new App(deps),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
+    ...(schedule === undefined ? {} : { schedule }),
     async close() {
       await deps.close();
       if (scratch) rmSync(scratch, { recursive: true, force: true });

@@ -5,6 +5,7 @@ import type { Call } from '../app/call.ts';
 import type { Clone } from '../app/clone/clone-service.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
+import type { ZonedSchedule } from '../core/status/schedule.ts';
 import type { ReadOutcome } from '../core/trust/signature/verify-revs.ts';
 import { UsageError } from '../core/usage-error.ts';
 import type { Io } from './io.ts';
@@ -33,9 +34,10 @@ export type RequiredResources = 'source' | 'state' | 'scratch' | 'snapshot';
 
 export interface OpenedApp {
   readonly app: App;
-  /** The poll and resync intervals, if windlass.yaml sets them. */
+  /** The poll and resync intervals and the schedule, if windlass.yaml sets them. */
   readonly pollMs?: number;
   readonly intervalMs?: number;
+  readonly schedule?: ZonedSchedule;
   close(): Promise<void>;
 }
 

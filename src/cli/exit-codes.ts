@@ -1,6 +1,7 @@
 // The process exit codes, and the mapping from faults and plan errors to them.
 
 import type { PlanView } from '../app/deployments/plan.ts';
+import type { PassProblem } from '../app/system/run-controller.ts';
 import type { Fault } from '../core/fault.ts';
 
 export const EXIT = { done: 0, failed: 1, changes: 2, usage: 3, declined: 4, refused: 5, locked: 6 } as const;
@@ -31,6 +32,13 @@ export function getPlanExitCode(view: PlanView): number {
 /** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
 export function getApplyExitCode(view: PlanView): number {
   return isInvalid(view) ? EXIT.failed : getPlanExitCode(view);
+}
+
+/** Returns the exit code of `run --once`: that of the most serious problem. */
+export function getPassExitCode(problems: readonly PassProblem[]): number {
+  for (const kind of ['refused', 'failed', 'locked'] as const)
+    if (problems.some((problem) => problem.kind === kind)) return EXIT[kind];
+  return problems.length > 0 ? EXIT.changes : EXIT.done;
 }
 
 const isInvalid = (view: PlanView): boolean =>

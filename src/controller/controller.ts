@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
+import type { ZonedSchedule } from '../core/status/schedule.ts';
 import type { Observer } from '../engine/observer.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
@@ -18,6 +19,7 @@ import { DrillSchedule } from './drill-schedule.ts';
 import { FLEET, FleetStatus } from './fleet-status.ts';
 import { collectGarbage } from './garbage-collector.ts';
 import { NodeMonitor } from './node-monitor.ts';
+import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import { Pruner } from './pruner.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
 import { Recovery } from './recovery.ts';
@@ -26,15 +28,20 @@ import { Reporter } from './reporter.ts';
 import { RequestRunner } from './request-runner.ts';
 import { Resync } from './resync.ts';
 import type { ControllerScope } from './scope.ts';
+import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
 import { StackReconciler } from './stack-reconciler.ts';
+import { watchSchedule } from './watch/cron.ts';
 import { poll } from './watch/poll.ts';
 import { findGitDirectory, watchPushes } from './watch/push.ts';
 import { watchTriggers } from './watch/triggers.ts';
 
 export interface ControllerOptions {
   readonly deps: Dependencies;
-  readonly pollMs: number;
+  /** Null turns off both polling and the watch on a local repository. */
+  readonly pollMs: number | null;
+  /** The times of additional fetches, each followed by a full resync. */
+  readonly schedule?: ZonedSchedule;
   /** The interval of the full resync, which runs regardless of events. */
   readonly intervalMs: number;
   /** Returns the observer that logs the progress of a stack's deploy. */
@@ -67,6 +74,7 @@ export class Controller {
   readonly #stopped = new AbortController();
   readonly #loops: Promise<unknown>[] = [];
   readonly #closers: (() => Promise<void>)[] = [];
+  #isSinglePass = false;
 
   constructor(options: ControllerOptions) {
     this.#options = options;
@@ -83,7 +91,8 @@ export class Controller {
     const queue = new Queue({
       clock: deps.clock,
       concurrency: MAX_IN_FLIGHT,
-      delayMs: backoffMs,
+      // A single pass leaves retries to the next pass, or failing stacks could keep it running forever.
+      delayMs: (failures, random) => (this.#isSinglePass ? Number.POSITIVE_INFINITY : backoffMs(failures, random)),
       work: (stack, triggers) => runUnderOnly(this.#lease, () => this.#processStack(stack, triggers)),
       onIdle: (stack) => this.#stacks.releaseDependents(stack),
       onError: (stack, error) => this.#scope.reporter.logError(stack, String(error)),
@@ -119,6 +128,33 @@ export class Controller {
     await runUnderOnly(this.#lease, () => this.#startLoops());
   }
 
+  /** Use this instead of `start`. It does all the work that is due now, and starts no watches. Call `stop` next. */
+  async runOnce(): Promise<readonly PassProblem[]> {
+    this.#isSinglePass = true;
+    const startedAtMs = this.#scope.deps.clock.nowMs();
+    this.#lease.acquire();
+    void this.#renewLeaseUntilStopped();
+    const pass = new SinglePass(this.#scope, {
+      monitor: this.#monitor,
+      recovery: this.#recovery,
+      source: this.#source,
+      resync: this.#resync,
+      backups: this.#backups,
+      drills: this.#drills,
+      replication: this.#replication,
+    });
+    return runUnderOnly(this.#lease, async () => {
+      const finished = pass.run();
+      // Other commands see a running controller, and wait for it to acknowledge their triggers.
+      this.#loops.push(
+        finished,
+        watchTriggers(this.#scope, (trigger) => this.refresh(trigger)),
+      );
+      await finished;
+      return listPassProblems(this.#scope, startedAtMs);
+    });
+  }
+
   /** Also covers startup recovery and a graceful shutdown, which can both take minutes. */
   async #renewLeaseUntilStopped(): Promise<void> {
     const { deps, reporter } = this.#scope;
@@ -137,11 +173,13 @@ export class Controller {
     const { source, clock, archives } = this.#scope.deps;
     await this.#recovery.start();
     await this.#drills.cleanUp();
-    const gitDir = source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
+    const { pollMs, schedule } = this.#options;
+    const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.refresh('push')));
     const signal = this.#stop.signal;
     this.#loops.push(
-      poll(clock, this.#options.pollMs, signal, () => this.refresh('poll')),
+      ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.refresh('poll'))]),
+      ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
       poll(clock, this.#options.intervalMs, signal, async () => {
         await this.resync('schedule', true);
         if (!this.#monitor.isReachable) return;
@@ -158,6 +196,13 @@ export class Controller {
       poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
     );
     await this.refresh('start');
+  }
+
+  /** Returns false if the source was unreachable. */
+  async #reconcileOnSchedule(): Promise<boolean> {
+    await this.refresh('schedule');
+    await this.resync('schedule', true);
+    return this.#source.isReachable;
   }
 
   /** Starts no new work and resolves when the running steps have finished. `abort` cancels those too. */

@@ -60,6 +60,10 @@ export class Resync {
     return this.#resyncing;
   }
 
+  get isRunning(): boolean {
+    return this.#resyncing !== null;
+  }
+
   async idle(): Promise<void> {
     await this.#resyncing;
   }

@@ -24,6 +24,7 @@ export class SourceReconciler {
   readonly #parts: SourceReconcilerParts;
   #fetching: Promise<void> | null = null;
   #fetchAgain = false;
+  #isReachable = false;
   /** Whether the last fetch succeeded and its tip was accepted. */
   #isSourceCurrent = false;
 
@@ -60,6 +61,15 @@ export class SourceReconciler {
     return this.#fetching;
   }
 
+  get isRunning(): boolean {
+    return this.#fetching !== null;
+  }
+
+  /** Whether the last fetch succeeded, even if its tip was rejected. */
+  get isReachable(): boolean {
+    return this.#isReachable;
+  }
+
   async idle(): Promise<void> {
     await this.#fetching;
   }
@@ -69,11 +79,11 @@ export class SourceReconciler {
     const { fleetStatus, deploys, resync } = this.#parts;
     this.#isSourceCurrent = false;
     let tip: string | null;
-    let isFetched = true;
     try {
       tip = await deps.source.fetch(stop);
+      this.#isReachable = true;
     } catch (error) {
-      isFetched = false;
+      this.#isReachable = false;
       if (stop.aborted) return;
       fleetStatus.setSourceError(asFault(error, 'GIT_UNREACHABLE'));
       // After a restart without network access, the mirror still has the last fetched tip.
@@ -81,7 +91,7 @@ export class SourceReconciler {
       if (tip === null) return;
     }
     if (await this.#isActive(tip)) {
-      this.#isSourceCurrent = isFetched;
+      this.#isSourceCurrent = this.#isReachable;
       fleetStatus.setSourceError(null);
       return;
     }
@@ -99,8 +109,9 @@ export class SourceReconciler {
       return;
     }
     if (!revision.snapshot) return;
-    this.#isSourceCurrent = isFetched && rejection === null;
-    if (rejection === null) fleetStatus.setSourceError(null);
+    this.#isSourceCurrent = this.#isReachable && rejection === null;
+    // Accepting the mirror's old tip does not end an outage of the source.
+    if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
     await resync.run(trigger);

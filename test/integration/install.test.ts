@@ -50,8 +50,8 @@ describe('npm install', { timeout: 600_000 }, () => {
   });
 });
 
-it('ships a unit that systemd accepts without warnings', () => {
-  const args = ['verify', '--recursive-errors=no', join(clone, 'deploy/windlass.service')];
+it.each(['windlass.service', 'windlass-once.service', 'windlass-once.timer'])('systemd accepts %s', (unit) => {
+  const args = ['verify', '--recursive-errors=no', join(clone, 'deploy', unit)];
   const { status, stderr } = spawnSync(findServerProgram('systemd-analyze').path, args, { encoding: 'utf8' });
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });

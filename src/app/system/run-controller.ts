@@ -1,17 +1,25 @@
 // Runs the controller in this process.
 import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
+import { FLEET } from '../../controller/fleet-status.ts';
+import type { PassProblem } from '../../controller/pass-problems.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
-import type { LogEntry } from '../../core/status/log-entry.ts';
+import type { Log, LogEntry } from '../../core/status/log-entry.ts';
+import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
 import { findController } from './controller-link.ts';
 
+export type { PassProblem };
+
 export interface ControllerInput {
-  readonly pollMs: number;
+  readonly pollMs: number | null;
+  readonly schedule?: ZonedSchedule;
   readonly intervalMs: number;
 }
+
+const STOPPING = 'stopping after running work finishes; signal again to stop immediately';
 
 /** Streams its log until the call is stopped. Throws LOCK_HELD if the state directory has or gets another controller. */
 export async function runController(
@@ -20,11 +28,64 @@ export async function runController(
   { signal, stop, onItem: log }: StreamCall<LogEntry>,
 ): Promise<void> {
   const { deps } = ctx;
+  const info = (message: string): void => log({ level: 'info', message });
+  const controller = createController(ctx, input, log);
+  await controller.start();
+  // The first fetch may choose the ref.
+  info(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
+  if (input.schedule) {
+    const { cron, timezone } = input.schedule;
+    const nextMs = nextRunMs(cron, deps.clock.nowMs(), timezone);
+    info(`schedule ${cron} (${timezone}); next run: ${nextMs === null ? 'none' : new Date(nextMs).toISOString()}`);
+  }
+  info('ready');
+  const abortWork = (): void => controller.abort();
+  signal.addEventListener('abort', abortWork, { once: true });
+  if (signal.aborted) abortWork();
+  const ended = AbortSignal.any([stop, controller.replaced]);
+  if (!ended.aborted) await once(ended, 'abort');
+  if (stop.aborted) info(STOPPING);
+  await controller.stop();
+  controller.replaced.throwIfAborted();
+  info('stopped; `windlass run` resumes any unfinished work');
+}
+
+/** Does one pass and returns its problems. Throws LOCK_HELD like `runController`, and CANCELLED if it is stopped. */
+export async function runControllerOnce(
+  ctx: OperationContext,
+  { signal, stop, onItem: log }: StreamCall<LogEntry>,
+): Promise<readonly PassProblem[]> {
+  // Some failures, such as those of a request or a prune, leave no trace in a stack's conditions.
+  const firstErrors = new Map<string, PassProblem>();
+  const controller = createController(ctx, { pollMs: null, intervalMs: Number.POSITIVE_INFINITY }, (entry) => {
+    const { level, reason = 'Failed', message } = entry;
+    const stack = entry.stack === undefined || entry.stack === FLEET ? '' : entry.stack;
+    if (level === 'error' && !firstErrors.has(stack))
+      firstErrors.set(stack, { stack, kind: 'failed', reason, message });
+    log(entry);
+  });
+  const abortWork = (): void => controller.abort();
+  signal.addEventListener('abort', abortWork, { once: true });
+  const ended = AbortSignal.any([stop, signal, controller.replaced]);
+  let problems: readonly PassProblem[] | null = null;
+  try {
+    if (!ended.aborted) problems = await Promise.race([controller.runOnce(), once(ended, 'abort').then(() => null)]);
+    if (stop.aborted) log({ level: 'info', message: STOPPING });
+  } finally {
+    await controller.stop();
+  }
+  controller.replaced.throwIfAborted();
+  if (problems === null) throw new Fault('CANCELLED', 'the pass was stopped before it finished');
+  for (const { stack, kind } of problems) if (kind === 'failed' || kind === 'refused') firstErrors.delete(stack);
+  return [...problems, ...firstErrors.values()];
+}
+
+function createController(ctx: OperationContext, input: ControllerInput, log: Log): Controller {
+  const { deps } = ctx;
   const running = findController(ctx);
   if (running)
     throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
-  const info = (message: string): void => log({ level: 'info', message });
-  const controller = new Controller({
+  return new Controller({
     deps,
     ...input,
     log,
@@ -35,17 +96,4 @@ export async function runController(
       },
     }),
   });
-  await controller.start();
-  // The first fetch may choose the ref.
-  info(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
-  info('ready');
-  const abortWork = (): void => controller.abort();
-  signal.addEventListener('abort', abortWork, { once: true });
-  if (signal.aborted) abortWork();
-  const ended = AbortSignal.any([stop, controller.replaced]);
-  if (!ended.aborted) await once(ended, 'abort');
-  if (stop.aborted) info('stopping after running work finishes; signal again to stop immediately');
-  await controller.stop();
-  controller.replaced.throwIfAborted();
-  info('stopped; `windlass run` resumes any unfinished work');
 }

@@ -4,12 +4,14 @@ import { join, resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { type DeployWindow, validateWindow } from '../../core/status/deploy-window.ts';
+import type { ZonedSchedule } from '../../core/status/schedule.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseEngine, parseNodes } from './nodes.ts';
+import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
 import { parseTrust } from './trust.ts';
 import { parseVault } from './vault.ts';
@@ -19,6 +21,7 @@ export interface LoadedSettings extends Omit<DependencyOptions, 'source'> {
   readonly source: DependencyOptions['source'] | null;
   readonly pollMs?: number;
   readonly intervalMs?: number;
+  readonly schedule?: ZonedSchedule;
   /** The settings in windlass.yaml that this version does not support. */
   readonly unsupported: readonly string[];
 }
@@ -50,6 +53,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...(pruneLimit === undefined ? {} : { pruneLimit: pruneLimit / 100 }),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
+    ...parseReconcileSchedule(config),
     nodes: parseNodes(config),
     ...parseTrust(config),
     ...parseArchives(config),

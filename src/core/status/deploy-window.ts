@@ -42,7 +42,7 @@ export function validateWindow(window: DeployWindow): string | null {
   }
 }
 
-function isTimezone(name: string): boolean {
+export function isTimezone(name: string): boolean {
   try {
     return new Intl.DateTimeFormat('en', { timeZone: name }) !== null;
   } catch {

@@ -1,15 +1,22 @@
-// Evaluates cron schedules in UTC. However many runs were missed, only one is due.
+// Evaluates cron schedules, by default in UTC. However many runs were missed, only one is due.
 import { Cron } from 'croner';
+
+export interface ZonedSchedule {
+  readonly cron: string;
+  /** An IANA time zone name. */
+  readonly timezone: string;
+}
 
 const expressions = new Map<string, Cron>();
 const MAX_EXPRESSIONS = 1_000;
 
-function parseSchedule(schedule: string): Cron {
-  const cached = expressions.get(schedule);
+function parseSchedule(schedule: string, timezone: string): Cron {
+  const key = `${timezone}\n${schedule}`;
+  const cached = expressions.get(key);
   if (cached !== undefined) return cached;
-  const expression = new Cron(schedule.trim(), { timezone: 'UTC', paused: true, mode: '5-part' });
+  const expression = new Cron(schedule.trim(), { timezone, paused: true, mode: '5-part' });
   if (expressions.size >= MAX_EXPRESSIONS) expressions.clear();
-  expressions.set(schedule, expression);
+  expressions.set(key, expression);
   return expression;
 }
 
@@ -23,8 +30,8 @@ export function validateSchedule(schedule: string, atMs = 0): string | null {
 }
 
 /** Returns the first run after `afterMs`, or null. Throws for a schedule that `validateSchedule` cannot parse. */
-export function nextRunMs(schedule: string, afterMs: number): number | null {
-  return parseSchedule(schedule).nextRun(new Date(afterMs))?.getTime() ?? null;
+export function nextRunMs(schedule: string, afterMs: number, timezone = 'UTC'): number | null {
+  return parseSchedule(schedule, timezone).nextRun(new Date(afterMs))?.getTime() ?? null;
 }
 
 /**

@@ -49,13 +49,16 @@ export const Cron = Type.String({
   description: 'a cron expression of five fields such as "0 3 * * *"',
 });
 
+export const Timezone = Type.String({
+  pattern: '^[A-Za-z0-9_+/-]{1,64}$',
+  description: 'a time zone such as Europe/Berlin',
+});
+
 export const Window = Type.Object(
   {
     allow: Cron,
     duration: Duration,
-    timezone: Type.Optional(
-      Type.String({ pattern: '^[A-Za-z0-9_+/-]{1,64}$', description: 'a time zone such as Europe/Berlin' }),
-    ),
+    timezone: Type.Optional(Timezone),
   },
   { ...strict, description: 'a window in which changes may be made' },
 );

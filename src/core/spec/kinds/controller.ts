@@ -1,6 +1,6 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 import { type Static, Type } from 'typebox';
-import { Duration, documentHeader, mapOf, Name, oneOf, strict, Url, Window } from './common.ts';
+import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
@@ -69,9 +69,14 @@ const Node = Type.Object(
   { ...strict, description: 'a Docker engine' },
 );
 
+const Schedule = Type.Union([Cron, Type.Object({ cron: Cron, timezone: Type.Optional(Timezone) }, strict)], {
+  description: 'when to fetch and reconcile: a cron expression in UTC, or a map of `cron` and `timezone`',
+});
+
 const Reconcile = Type.Object(
   {
     interval: Type.Optional(Duration),
+    schedule: Type.Optional(Schedule),
     concurrency: Type.Optional(
       Type.Integer({
         minimum: 1,

@@ -1,0 +1,98 @@
+// Lists what keeps a single pass from being a success, from the state that the pass leaves behind.
+import type { Condition, Reason } from '../core/status/condition.ts';
+import { listReplicaStatuses } from '../operations/archive/replicate.ts';
+import { isBackupDue } from '../operations/backup/backup-schedule.ts';
+import { listInventory } from '../operations/lifecycle/inventory.ts';
+import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { isLocked } from '../state/leases.ts';
+import { FLEET } from './fleet-status.ts';
+import type { ControllerScope } from './scope.ts';
+
+export interface PassProblem {
+  /** Empty if the problem concerns no single stack. */
+  readonly stack: string;
+  /** `pending` is a change that the controller's rules delay; nothing has failed. */
+  readonly kind: 'refused' | 'failed' | 'locked' | 'pending';
+  /** A condition or event reason. */
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** The operator asked for these states. */
+const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
+const PENDING_REASONS: readonly Reason[] = ['OutsideWindow', 'DependencyNotReady', 'DriftDetected'];
+const REFUSAL_REASONS: readonly Reason[] = ['NotVerified', 'HistoryRewritten'];
+
+export async function listPassProblems(scope: ControllerScope, startedAtMs: number): Promise<readonly PassProblem[]> {
+  const { deps, revision } = scope;
+  const problems = [...listFleetProblems(scope)];
+  const fleet = revision.snapshot?.fleet;
+  if (!fleet) return problems;
+  for (const stack of new Set([...fleet.stacks.keys(), ...fleet.broken.keys(), ...revision.listRequestStacks()])) {
+    const problem = findStackProblem(scope, stack, startedAtMs);
+    if (problem) problems.push(problem);
+    problems.push(...(await listBackupProblems(scope, stack)));
+  }
+  for (const { stack } of planPrune(fleet, listInventory(deps), deps.settings.pruneLimit).removable) {
+    const problem = findStackProblem(scope, stack, startedAtMs);
+    const kind = isLocked(deps, stack) ? 'locked' : 'pending';
+    problems.push(problem ?? { stack, kind, reason: 'Progressing', message: 'the stack is not pruned yet' });
+  }
+  return problems;
+}
+
+function* listFleetProblems(scope: ControllerScope): Generator<PassProblem> {
+  const ready = readReady(scope, FLEET);
+  if (ready?.status !== 'True') {
+    const { reason, message } = ready ?? { reason: 'Unknown', message: 'the source was not read' };
+    yield { stack: '', kind: REFUSAL_REASONS.includes(reason) ? 'refused' : 'failed', reason, message };
+  }
+  for (const { severity, summary, place } of scope.revision.snapshot?.fleet.diagnostics ?? [])
+    if (severity === 'error')
+      yield {
+        stack: '',
+        kind: 'failed',
+        reason: 'InvalidSpec',
+        message: place ? `${place.file}: ${summary}` : summary,
+      };
+  for (const { name, failing } of listReplicaStatuses(scope.deps))
+    if (failing)
+      yield { stack: '', kind: 'failed', reason: 'ReplicationFailed', message: `replica ${name}: ${failing.message}` };
+}
+
+function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: number): PassProblem | null {
+  const { deps } = scope;
+  const { status, reason, message } = readReady(scope, stack) ?? {
+    status: 'Unknown',
+    reason: 'Unknown',
+    message: 'the stack was not reconciled',
+  };
+  const isHeld = HOLD_REASONS.includes(reason);
+  const isPending = PENDING_REASONS.includes(reason);
+  if (status !== 'True' && !isHeld && !isPending)
+    return isLocked(deps, stack)
+      ? { stack, kind: 'locked', reason, message: 'another process is working on the stack' }
+      : { stack, kind: 'failed', reason, message };
+  // The conditions describe the newest commit, and so can hide a failed heal of the applied one.
+  const [run] = deps.store.runs({ stack, outcome: 'failed', limit: 1 });
+  if (run && run.startedAtMs >= startedAtMs)
+    return { stack, kind: 'failed', reason: 'Failed', message: `${run.operation}: ${run.message}` };
+  return isPending ? { stack, kind: 'pending', reason, message } : null;
+}
+
+/** A failure of an earlier pass still counts while its retry is delayed. */
+async function listBackupProblems({ deps, ctx, revision }: ControllerScope, stack: string): Promise<PassProblem[]> {
+  const { backupSchedules, backupFailures, drillSchedules, lastDrills } = deps.state.stack;
+  const problems: PassProblem[] = [];
+  const failure = backupSchedules.get(stack) && backupFailures.get(stack);
+  if (failure) problems.push({ stack, kind: 'failed', reason: 'BackupFailed', message: failure.message });
+  else if (revision.snapshot && isLocked(deps, stack) && (await isBackupDue(ctx, revision.snapshot, stack)))
+    problems.push({ stack, kind: 'locked', reason: 'Progressing', message: 'another process delays the due backup' });
+  const drill = (drillSchedules.get(stack)?.failures ?? 0) > 0 ? lastDrills.get(stack) : null;
+  if (drill?.outcome === 'failed')
+    problems.push({ stack, kind: 'failed', reason: 'DrillFailed', message: drill.message });
+  return problems;
+}
+
+const readReady = ({ deps }: ControllerScope, stack: string): Condition | undefined =>
+  deps.store.conditions(stack).find(({ type }) => type === 'Ready');
