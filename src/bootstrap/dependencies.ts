@@ -89,7 +89,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       await closeSource();
       ledger?.close();
       await node.close();
-      secrets.close();
+      await secrets.close();
       store.close();
     },
   };

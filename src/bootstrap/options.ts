@@ -36,6 +36,8 @@ export interface DependencyOptions {
         readonly identityFile?: string;
         /** Default: the token in `WINDLASS_VAULT_TOKEN`. */
         readonly tokenFile?: string;
+        readonly namespace?: string;
+        readonly caFile?: string;
       };
   /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, and the directory for `ref+file`. */
   readonly secrets?: { readonly environment?: readonly string[]; readonly directory?: string };

@@ -6,22 +6,24 @@ import { createFileSecretProvider } from '../adapters/secrets/file.ts';
 import { createSopsSecretProvider } from '../adapters/secrets/sops.ts';
 import { sopsFiles } from '../adapters/secrets/sops-decrypt.ts';
 import { createAgeEnvelope } from '../adapters/vault/age.ts';
-import { openVault } from '../adapters/vault/embedded.ts';
+import { type EmbeddedVaultInput, openVault } from '../adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../adapters/vault/identity.ts';
 import { openKv2 } from '../adapters/vault/kv2.ts';
 import { readToken } from '../adapters/vault/token.ts';
+import { createTokenRenewal } from '../adapters/vault/token-renewal.ts';
 import { Fault } from '../core/fault.ts';
 import { parseRef } from '../core/spec/ref.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Source } from '../ports/source.ts';
+import type { Vault } from '../ports/vault.ts';
 import type { DependencyOptions } from './options.ts';
 
 export interface OpenSecrets {
   readonly ports: Pick<Dependencies, 'vault' | 'envelope' | 'providers'>;
   /** Resolves a secret reference in windlass.yaml. It is never used for references from the repository. */
   resolveSetting(reference: string): Promise<string>;
-  close(): void;
+  close(): Promise<void>;
 }
 
 export function openSecrets(options: DependencyOptions, stateDir: string, clock: Clock, source: Source): OpenSecrets {
@@ -33,17 +35,10 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
     key: key || undefined,
     file: vaultOptions.identityFile,
   });
-  const embedded =
-    vaultOptions.kind === 'embedded' ? openVault({ directory: stateDir, identity, clock, redactor }) : null;
-  const vault =
+  const { vault, close } =
     vaultOptions.kind === 'embedded'
-      ? embedded
-      : openKv2({
-          ...vaultOptions,
-          clock,
-          redactor,
-          token: () => readToken(vaultOptions.tokenFile, process.env['WINDLASS_VAULT_TOKEN']),
-        });
+      ? openEmbeddedVault({ directory: stateDir, identity, clock, redactor })
+      : openExternalVault(vaultOptions, clock);
   const env = createEnvSecretProvider({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
   const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
   const file = createFileSecretProvider({ directory: options.secrets?.directory ?? null, redactor });
@@ -52,7 +47,7 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
     const emptyListing = { commit: '', entries: [], trees: new Map() };
     const found =
       ref?.scheme === 'vault'
-        ? await vault?.find(ref.path, ['fleet'])
+        ? await vault.find(ref.path, ['fleet'])
         : ref?.scheme === 'env'
           ? await env.read(ref.path, emptyListing)
           : ref?.scheme === 'file'
@@ -74,6 +69,28 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
       },
     },
     resolveSetting,
-    close: () => embedded?.close(),
+    close,
   };
+}
+
+interface OpenVault {
+  readonly vault: Vault;
+  close(): Promise<void>;
+}
+
+function openEmbeddedVault(input: EmbeddedVaultInput): OpenVault {
+  const vault = openVault(input);
+  return { vault, close: async () => vault.close() };
+}
+
+function openExternalVault(options: Extract<DependencyOptions['vault'], { kind: 'openbao' }>, clock: Clock): OpenVault {
+  const token = (): string => readToken(options.tokenFile, process.env['WINDLASS_VAULT_TOKEN']);
+  const renewal = createTokenRenewal({ ...options, redactor, token }, clock);
+  // Renewal starts with the first request, so a command that needs no secret never contacts the vault.
+  const useToken = (): string => {
+    void renewal.start();
+    return token();
+  };
+  const vault = openKv2({ ...options, clock, redactor, token: useToken });
+  return { vault: { ...vault, keepAlive: renewal.start }, close: renewal.stop };
 }

@@ -26,6 +26,11 @@ export interface Vault {
    * Throws if the vault is unusable, for example because of a wrong key or an unreachable server. It creates nothing.
    */
   check(): Promise<void>;
+  /**
+   * Renews the vault's token until the process ends, even if no secret is read. Resolves after the first attempt, and
+   * reports failures only to `onWarning`. A vault without a token lacks this method.
+   */
+  keepAlive?(onWarning: (message: string) => void): Promise<void>;
 }
 
 /** Encrypts and decrypts text with age, so that secrets can be exported and imported safely. */

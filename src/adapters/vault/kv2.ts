@@ -4,24 +4,22 @@ import { Fault } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import { generateSecret } from './generate.ts';
+import {
+  formatServerErrors,
+  isObject,
+  openVaultClient,
+  type VaultConnection,
+  type VaultResponse,
+} from './http-client.ts';
 import { checkKey, checkScope } from './names.ts';
 
-export interface Kv2Input {
-  readonly address: string;
+export interface Kv2Input extends VaultConnection {
   readonly mount: string;
   /** The path within the mount under which all secrets are stored. */
   readonly prefix: string;
-  /** Called for each request, so that a renewed token takes effect at once. */
-  token(): string;
   readonly clock: Clock;
-  /** Receives the token and every plaintext value before they are used. */
-  readonly redactor: { add(value: string): void };
-  /** The time limit for one request, including its response body. */
-  readonly timeoutMs?: number;
 }
 
-const TIMEOUT_MS = 10_000;
-const MAX_RESPONSE_BYTES = 1024 * 1024;
 const MAX_VALUE_BYTES = 64 * 1024;
 const MAX_SECRETS = 10_000;
 /** Secret versions are cached for this long, because every evaluation of a stack asks for them. */
@@ -47,8 +45,7 @@ interface ResponseData {
   readonly options?: { readonly version?: unknown };
 }
 
-interface VaultResponse {
-  readonly status: number;
+interface KvResponse extends VaultResponse {
   readonly body: { readonly data?: ResponseData } | null;
 }
 
@@ -59,65 +56,26 @@ interface SecretVersion {
 }
 
 export function openKv2(input: Kv2Input): Vault {
-  const base = parseAddress(input.address);
+  const client = openVaultClient(input);
   const { clock, redactor } = input;
   const versionCache = new Map<string, { readonly mark: string | null; readonly untilMs: number }>();
 
-  /** `description` names the requested resource in error messages. */
-  const request = async (method: string, description: string, path: string, body?: unknown): Promise<VaultResponse> => {
-    const query = method === 'LIST' ? '?list=true' : '';
-    const encodedPath = path.split('/').map(encodeURIComponent).join('/');
-    const token = input.token();
-    redactor.add(token);
-    const unreachable = (problem: string, cause?: unknown): Fault =>
-      new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} ${problem}`, {
-        data: { address: base.origin },
-        cause,
-      });
-    let response: Response;
-    let text: string;
-    try {
-      response = await fetch(`${base.href.replace(/\/$/, '')}/v1/${encodedPath}${query}`, {
-        method: method === 'LIST' ? 'GET' : method,
-        headers: {
-          'X-Vault-Token': token,
-          'X-Vault-Request': 'true',
-          ...(body === undefined ? {} : { 'Content-Type': 'application/json' }),
-        },
-        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-        // Following a redirect could send the token to another host.
-        redirect: 'manual',
-        signal: AbortSignal.timeout(input.timeoutMs ?? TIMEOUT_MS),
-      });
-      text = await readBody(response);
-    } catch (error) {
-      if (error instanceof ResponseTooLargeError)
-        throw unreachable(`sent a response larger than ${MAX_RESPONSE_BYTES} bytes`);
-      const name = error instanceof Error ? error.name : '';
-      throw unreachable(name === 'TimeoutError' ? 'did not respond in time' : 'cannot be reached', error);
+  const request = async (method: string, description: string, path: string, body?: unknown): Promise<KvResponse> => {
+    const response = await client.send({
+      method,
+      description,
+      path,
+      body,
+      accept: method === 'POST' ? [400, 404] : [404],
+    });
+    // The KV engine responds with `errors: []` or the deleted version. A wrong mount, a wrong namespace or a proxy sends
+    // an error message or no JSON.
+    const detail = formatServerErrors(response.body);
+    if (response.status === 404 && (response.body === null || detail !== '')) {
+      const namespace = input.namespace === undefined ? '' : ` in namespace ${input.namespace}`;
+      throw client.createUnreachableFault(`has no KV v2 store at ${input.mount}${namespace} (404${detail})`);
     }
-    const { status } = response;
-    let parsed: VaultResponse['body'] = null;
-    try {
-      parsed = text === '' ? {} : JSON.parse(text);
-    } catch {
-      parsed = null;
-    }
-    const detail = formatServerErrors(parsed);
-    if (status === 403 || status === 401)
-      throw new Fault('VAULT_DENIED', `the vault at ${base.origin} denied ${method} on ${description}${detail}`, {
-        data: { address: base.origin, path },
-      });
-    if (status === 404) {
-      // The KV engine responds with `errors: []` or the deleted version. A wrong mount or a proxy sends an error
-      // message or no JSON.
-      if (!isObject(parsed) || detail !== '') throw unreachable(`has no KV v2 store at ${input.mount} (404${detail})`);
-      return { status, body: parsed };
-    }
-    if (status === 400 && method === 'POST') return { status, body: parsed };
-    if (status < 200 || status > 299) throw unreachable(`responded with status ${status}${detail}`);
-    if (!isObject(parsed)) throw unreachable('sent a response that is not a JSON object');
-    return { status, body: parsed };
+    return response;
   };
 
   const requestKv = async (
@@ -125,7 +83,7 @@ export function openKv2(input: Kv2Input): Vault {
     kind: 'data' | 'metadata',
     path: string,
     body?: unknown,
-  ): Promise<VaultResponse> => {
+  ): Promise<KvResponse> => {
     const response = await request(
       method,
       `${kind} of ${path}`,
@@ -154,8 +112,8 @@ export function openKv2(input: Kv2Input): Vault {
     if (!isVersioned)
       throw new Fault(
         'VAULT_UNREACHABLE',
-        `the vault at ${base.origin} has KV version 1 at ${input.mount}, but version 2 is required; run \`vault kv enable-versioning ${input.mount}\``,
-        { data: { address: base.origin } },
+        `the vault at ${client.origin} has KV version 1 at ${input.mount}, but version 2 is required; run \`vault kv enable-versioning ${input.mount}\``,
+        { data: { address: client.origin } },
       );
   };
 
@@ -171,7 +129,7 @@ export function openKv2(input: Kv2Input): Vault {
     if (status === 404) return { value: null, version };
     const fields = body?.data?.data;
     if (!isObject(fields))
-      throw new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} did not return a KV v2 secret for ${path}`);
+      throw new Fault('VAULT_UNREACHABLE', `the vault at ${client.origin} did not return a KV v2 secret for ${path}`);
     const value = fields['value'];
     if (typeof value !== 'string' || value === '')
       throw new Fault(
@@ -192,29 +150,31 @@ export function openKv2(input: Kv2Input): Vault {
     if (status !== 400) return true;
     const detail = formatServerErrors(body);
     if (/check-and-set/.test(detail)) return false;
-    throw new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} refused to write ${path} (400${detail})`);
+    throw new Fault('VAULT_UNREACHABLE', `the vault at ${client.origin} refused to write ${path} (400${detail})`);
   };
 
   const conflictFault = (path: string): Fault =>
     new Fault('VAULT_UNREACHABLE', `cannot write secret ${path}: another client keeps changing it`, { data: { path } });
 
-  /** `newest` is 0 if the secret never existed. */
+  /** `newest` is 0 if the secret never existed. `version` is undefined unless that version is readable. */
   const readLatestVersion = async (
     path: string,
   ): Promise<{ readonly newest: number; readonly version: VersionMetadata | undefined }> => {
-    const { status, body } = await requestKv('GET', 'metadata', path);
+    const { status, body, serverTimeMs } = await requestKv('GET', 'metadata', path);
     const newest = status === 404 ? 0 : body?.data?.current_version;
     if (typeof newest !== 'number')
-      throw new Fault('VAULT_UNREACHABLE', `the vault at ${base.origin} did not return KV v2 metadata for ${path}`);
-    return { newest, version: newest === 0 ? undefined : body?.data?.versions?.[String(newest)] };
+      throw new Fault('VAULT_UNREACHABLE', `the vault at ${client.origin} did not return KV v2 metadata for ${path}`);
+    const version = body?.data?.versions?.[String(newest)];
+    // The server's clock decides. Its date is rounded down, which would hide a deletion within the same second.
+    const nowMs = serverTimeMs === null ? clock.nowMs() : serverTimeMs + 1_000;
+    return { newest, version: version && isReadable(version, nowMs) ? version : undefined };
   };
 
   const readVersionTag = async (path: string): Promise<string | null> => {
     const cached = versionCache.get(path);
     if (cached && cached.untilMs > clock.nowMs()) return cached.mark;
     const { newest, version } = await readLatestVersion(path);
-    const exists = version && !version.deletion_time && version.destroyed !== true;
-    const mark = exists ? `${path}@${newest}@${String(version.created_time ?? '')}` : null;
+    const mark = version ? `${path}@${newest}@${String(version.created_time ?? '')}` : null;
     versionCache.set(path, { mark, untilMs: clock.nowMs() + VERSION_CACHE_MS });
     return mark;
   };
@@ -226,7 +186,7 @@ export function openKv2(input: Kv2Input): Vault {
     if (!Array.isArray(names))
       throw new Fault(
         'VAULT_UNREACHABLE',
-        `the vault at ${base.origin} did not return a key list for ${input.prefix}/${folder}`,
+        `the vault at ${client.origin} did not return a key list for ${input.prefix}/${folder}`,
       );
     for (const name of names) {
       if (paths.length >= MAX_SECRETS)
@@ -317,40 +277,8 @@ export function openKv2(input: Kv2Input): Vault {
   };
 }
 
+/** With `delete_version_after`, every version has a deletion time from the start and is readable until then. */
+const isReadable = ({ deletion_time: deletionTime, destroyed }: VersionMetadata, nowMs: number): boolean =>
+  destroyed !== true && (!deletionTime || Date.parse(String(deletionTime)) > nowMs);
+
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
-
-function parseAddress(text: string): URL {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    throw new Fault('USAGE', 'vault.address is not a valid URL');
-  }
-  // Do not quote the URL, because it may contain a password.
-  if (url.username !== '' || url.password !== '' || url.search !== '' || !/^https?:$/.test(url.protocol))
-    throw new Fault('USAGE', 'vault.address must be an http or https URL without credentials or a query');
-  return url;
-}
-
-class ResponseTooLargeError extends Error {}
-
-async function readBody(response: Response): Promise<string> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of response.body ?? []) {
-    size += chunk.length;
-    if (size > MAX_RESPONSE_BYTES) throw new ResponseTooLargeError();
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString('utf8');
-}
-
-/** Formats the server's error messages as a suffix of limited length, or returns '' if there are none. */
-function formatServerErrors(body: unknown): string {
-  const errors = isObject(body) ? body['errors'] : undefined;
-  if (!Array.isArray(errors) || errors.length === 0) return '';
-  return `: ${errors.map(String).join('; ').replace(/\s+/g, ' ').slice(0, 200)}`;
-}
-
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
