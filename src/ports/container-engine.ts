@@ -93,8 +93,13 @@ export interface ContainerEngine {
   /** Removes a project's containers and networks by label. It never removes volumes. */
   down(project: string, signal: AbortSignal): Promise<void>;
   build(input: Omit<UpInput, 'forceRecreate'>): Promise<void>;
-  /** Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `platform`, such as `linux/amd64`, defaults to the engine's. */
-  pull(image: string, signal: AbortSignal, platform?: string): Promise<void>;
+  /** Returns the version of the buildx plugin that `build` uses, or null if it is not installed. */
+  buildxVersion(signal?: AbortSignal): Promise<string | null>;
+  /**
+   * Throws IMAGE_MISSING or IMAGE_PULL_FAILED. `platform`, such as `linux/amd64`, defaults to the engine's. `note`
+   * receives the failure of a credential helper.
+   */
+  pull(image: string, signal: AbortSignal, platform?: string, note?: (line: string) => void): Promise<void>;
 
   start(id: string, signal: AbortSignal): Promise<void>;
   /** Stops within the container's own grace period. */

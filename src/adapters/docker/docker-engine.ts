@@ -27,12 +27,13 @@ import {
   toContainerDetail,
   toObservedNetwork,
 } from './api/objects.ts';
+import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
-import { readRegistryAuth } from './registry-auth.ts';
+import { withRegistryAuth } from './registry-auth.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
@@ -292,9 +293,11 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     stopServices: (input) => mutateProject(input, () => compose.stop(input)),
     down,
     build: (input) => compose.build(input),
-    async pull(image, signal, platform) {
-      await pullImage(client, image, await readRegistryAuth(image, environment, run, signal), signal, platform);
-    },
+    buildxVersion: (signal) => readBuildxVersion(run, environment, signal),
+    pull: (image, signal, platform, note) =>
+      withRegistryAuth(image, { environment, run, signal, note }, (auth) =>
+        pullImage(client, image, auth, signal, platform),
+      ),
     start: (id, signal) =>
       mutateContainer(id, {
         method: 'POST',

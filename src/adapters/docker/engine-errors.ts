@@ -19,6 +19,8 @@ const ERROR_RULES: readonly ErrorRule[] = [
     pattern: /manifest for (?<image>\S+) not found|manifest unknown|repository (?<repository>\S+) not found/i,
     code: 'IMAGE_MISSING',
   },
+  // This is the wording of the containerd image store.
+  { pattern: /failed to resolve reference "(?<image>[^"]+)": \S+: not found/i, code: 'IMAGE_MISSING' },
   { pattern: /bind for (?:(?<hostIp>\S+):)?(?<port>\d+) failed: port is already allocated/i, code: 'PORT_TAKEN' },
   {
     pattern: /listen (?<protocol>tcp|udp|sctp)[46]? (?<hostIp>\S*):(?<port>\d+): bind: address already in use/i,

@@ -17,8 +17,7 @@ export async function pullImage(
   let failure: string | null = null;
   const handleLine = (text: string): void => {
     const line = parseLine(text);
-    if (line === null) return;
-    if (typeof line['error'] === 'string') failure = line['error'];
+    if (line !== null) failure = readError(line) ?? failure;
   };
   try {
     const body = await client.stream({
@@ -46,6 +45,14 @@ export async function pullImage(
     throw createPullFault(image, error.message);
   }
   if (failure !== null) throw createPullFault(image, failure);
+}
+
+/** The API has deprecated `error` in favour of `errorDetail`, which may consist of only a code. */
+function readError(line: Readonly<Record<string, unknown>>): string | null {
+  const detail = line['errorDetail'] as { readonly message?: unknown; readonly code?: unknown } | null | undefined;
+  for (const message of [detail?.message, line['error']])
+    if (typeof message === 'string' && message !== '') return message;
+  return detail ? `the engine reported error ${String(detail.code ?? 'without details')}` : null;
 }
 
 function createPullFault(image: string, message: string): Fault {

@@ -1,6 +1,8 @@
 // Reads registry credentials from the Docker CLI's configuration. They are read for each pull and never stored.
+import { Fault } from '../../core/fault.ts';
 import type { Run } from '../process/run.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from './api/endpoint.ts';
+import { runCredentialHelper } from './credential-helper.ts';
 
 interface Credentials {
   readonly username?: string;
@@ -9,9 +11,41 @@ interface Credentials {
   readonly serveraddress: string;
 }
 
-const HELPER_NAME = /^[a-zA-Z0-9._-]+$/;
-const HELPER_DEADLINE_MS = 15_000;
+export interface RegistryAccess {
+  readonly environment: Environment;
+  readonly run: Run;
+  readonly signal: AbortSignal;
+  /** Receives the failure of a credential helper. */
+  readonly note?: ((line: string) => void) | undefined;
+}
+
 const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
+
+/**
+ * Calls `request` with the X-Registry-Auth header for an image. The image may be public, so a broken credential helper
+ * does not prevent the request, but its failure is added to the request's error.
+ */
+export async function withRegistryAuth<T>(
+  image: string,
+  { environment, run, signal, note }: RegistryAccess,
+  request: (auth: string | null) => Promise<T>,
+): Promise<T> {
+  const failures: string[] = [];
+  const auth = await readRegistryAuth(image, environment, run, signal, (message) => failures.push(message));
+  const [credentialHelper] = failures;
+  if (credentialHelper === undefined) return request(auth);
+  note?.(credentialHelper);
+  try {
+    return await request(auth);
+  } catch (error) {
+    if (!(error instanceof Fault) || signal.aborted || error.code === 'ENGINE_UNREACHABLE') throw error;
+    // Registries report a private image as missing to a client without credentials.
+    throw new Fault('IMAGE_PULL_FAILED', `${error.message}; ${credentialHelper}`, {
+      data: { ...error.data, credentialHelper },
+      cause: error,
+    });
+  }
+}
 
 /** Returns the X-Registry-Auth header for an image, or null for an anonymous pull. */
 export async function readRegistryAuth(
@@ -19,11 +53,13 @@ export async function readRegistryAuth(
   environment: Environment,
   run: Run,
   signal: AbortSignal,
+  onHelperFailure?: (message: string) => void,
 ): Promise<string | null> {
   const config = readDockerConfig(getDockerConfigDir(environment));
   const registry = getImageRegistry(image);
   const credentials =
-    (await readFromHelper(config, registry, environment, run, signal)) ?? readFromConfig(config, registry);
+    (await readFromHelper(config, registry, { environment, run, signal, note: onHelperFailure })) ??
+    readFromConfig(config, registry);
   if (credentials === null) return null;
   // Node omits base64url padding, but the engine silently ignores credentials without it.
   const encoded = Buffer.from(JSON.stringify(credentials)).toString('base64url');
@@ -41,35 +77,19 @@ export function getImageRegistry(image: string): string {
 async function readFromHelper(
   config: Readonly<Record<string, unknown>>,
   registry: string,
-  environment: Environment,
-  run: Run,
-  signal: AbortSignal,
+  { note, ...access }: RegistryAccess,
 ): Promise<Credentials | null> {
   const helpers = config['credHelpers'] as Record<string, unknown> | undefined;
   const helper = helpers?.[registry] ?? config['credsStore'];
-  if (typeof helper !== 'string' || !HELPER_NAME.test(helper)) return null;
-  try {
-    const output = await run({
-      program: `docker-credential-${helper}`,
-      args: ['get'],
-      cwd: '/',
-      env: { PATH: environment['PATH'] ?? '', HOME: environment['HOME'] ?? '/' },
-      input: registry,
-      deadlineMs: HELPER_DEADLINE_MS,
-      signal,
-      maxOutputBytes: 256 * 1024,
-    });
-    if (output.exitCode !== 0) return null;
-    const { Username, Secret } = JSON.parse(output.stdout) as { Username?: unknown; Secret?: unknown };
-    if (typeof Username !== 'string' || typeof Secret !== 'string') return null;
-    return Username === '<token>'
-      ? { identitytoken: Secret, serveraddress: registry }
-      : { username: Username, password: Secret, serveraddress: registry };
-  } catch {
-    // The image may be public, so a missing or broken credential helper must not prevent the pull.
-    signal.throwIfAborted();
-    return null;
-  }
+  if (typeof helper !== 'string' || helper === '') return null;
+  const result = await runCredentialHelper({ ...access, helper, action: 'get', input: registry });
+  if (result.kind === 'failed') note?.(result.message);
+  if (result.kind !== 'found') return null;
+  const [username, secret] = [String(result.output['Username'] ?? ''), String(result.output['Secret'])];
+  if (secret === '') return null;
+  return username === '<token>'
+    ? { identitytoken: secret, serveraddress: registry }
+    : { username, password: secret, serveraddress: registry };
 }
 
 function readFromConfig(config: Readonly<Record<string, unknown>>, registry: string): Credentials | null {

@@ -757,7 +757,7 @@ describe('doctor', () => {
   it('prints one line per check, with help for failures', async () => {
     const { sim, run, json } = await fleet();
     const { code, out } = await run('doctor');
-    const checks = ['state', 'engine', 'compose', 'source', 'clock', 'vault', 'trust', 'locks', 'controller'];
+    const checks = ['state', 'engine', 'compose', 'buildx', 'source', 'clock', 'vault', 'trust', 'locks', 'controller'];
     expect([code, out.match(/(?<=^ok {3})\w+/gm)]).toEqual([0, checks]);
     sim.world.setReachable(false);
     sim.source.reachable = false;
@@ -766,5 +766,17 @@ describe('doctor', () => {
     expect(bad.out).toMatch(/FAIL engine .*\n +help: .*socket/);
     expect(bad.out).toMatch(/FAIL source .*\n +help: check the address/);
     expect((await json('doctor')).filter((check: { ok: boolean }) => !check.ok)).not.toEqual([]);
+  });
+
+  it.each([
+    ['0.9.1', false],
+    ['0.16.2', false],
+    ['0.17.0', true],
+    ['0.29.1+ds1', true],
+    [null, true],
+  ])('with buildx %s reports ok: %s', async (version, ok) => {
+    const { sim, json } = await fleet();
+    sim.deps.engine.buildxVersion = async () => version;
+    expect(await json('doctor')).toContainEqual(expect.objectContaining({ check: 'buildx', ok }));
   });
 });

@@ -170,6 +170,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         composeVersion: world.composeVersion,
       })),
 
+    buildxVersion: async () => '0.29.1',
+
     observe: (options) =>
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);

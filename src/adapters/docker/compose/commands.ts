@@ -2,13 +2,14 @@
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
 import type { ResolveInput, UpInput } from '../../../ports/container-engine.ts';
 import { ProcessError } from '../../process/process-error.ts';
 import type { Run, RunOutput } from '../../process/run.ts';
 import { toAbortFault } from '../api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { withCredentialRelay } from './credential-relay.ts';
 import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
 import {
   extractErrorLines,
@@ -65,7 +66,10 @@ export function openCompose(options: {
   }
 
   /** Builds the global arguments of a command that reads the resolved model from standard input. */
-  const buildModelArguments = ({ project, projectDir }: Pick<UpInput, 'project' | 'projectDir'>): readonly string[] => [
+  const buildModelArguments = (
+    { project, projectDir }: Pick<UpInput, 'project' | 'projectDir'>,
+    progress: 'json' | 'plain' = 'json',
+  ): readonly string[] => [
     '-p',
     project,
     '--project-directory',
@@ -75,7 +79,7 @@ export function openCompose(options: {
     '--profile',
     '*',
     '--progress',
-    'json',
+    progress,
   ];
   const buildModelOptions = ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
     cwd: projectDir,
@@ -274,35 +278,33 @@ export function openCompose(options: {
     async build(input) {
       if (input.services.length === 0) return;
       const { hasBuildx } = await getProgram();
-      const output = await runCompose({
-        args: [
-          '-p',
-          input.project,
-          '--project-directory',
-          input.projectDir,
-          '-f',
-          '-',
-          '--profile',
-          '*',
-          '--progress',
-          'plain',
-          'build',
-          '--',
-          ...input.services,
-        ],
-        cwd: input.projectDir,
-        // Without buildx, only the engine's classic builder is available.
-        env: { ...buildEnvironment(input.model.environment), ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }) },
-        stdin: input.model.text,
-        deadlineMs: limits.buildMs,
-        signal: input.signal,
-        failure: 'BUILD_FAILED',
-        truncatesOutput: true,
-        onLine: (_stream, line) => {
-          if (line.trim() !== '') input.note?.(line);
-        },
-      });
-      if (output.exitCode !== 0) throw toBuildFault(output);
+      // Without buildx, only the engine's classic builder is available.
+      const env: Record<string, string> = {
+        ...buildEnvironment(input.model.environment),
+        ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }),
+      };
+      let helperFailure: string | undefined;
+      const onFailure = (message: string): void => {
+        if (message !== helperFailure) input.note?.(message);
+        helperFailure = message;
+      };
+      const relay = { environment: { ...env, ...environment }, run, signal: input.signal, onFailure };
+      const output = await withCredentialRelay(relay, (folder) =>
+        runCompose({
+          args: [...buildModelArguments(input, 'plain'), 'build', '--', ...input.services],
+          cwd: input.projectDir,
+          env: folder === null ? env : { ...env, PATH: `${folder}${delimiter}${env['PATH']}` },
+          stdin: input.model.text,
+          deadlineMs: limits.buildMs,
+          signal: input.signal,
+          failure: 'BUILD_FAILED',
+          truncatesOutput: true,
+          onLine: (_stream, line) => {
+            if (line.trim() !== '') input.note?.(line);
+          },
+        }),
+      );
+      if (output.exitCode !== 0) throw toBuildFault(output, helperFailure);
     },
 
     async down(project, signal) {

@@ -2,7 +2,7 @@
 import { access, constants } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
-import { type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { type Environment, getDockerConfigDir, readDockerConfig } from '../api/endpoint.ts';
 
 export interface ComposeProgram {
   readonly program: string;
@@ -19,25 +19,35 @@ const PLUGIN_DIRECTORIES = [
 
 /** Prefers the plugin binary, because the Docker CLI would start it twice for each command. */
 export async function findComposeProgram(environment: Environment): Promise<ComposeProgram> {
-  const folders = [join(getDockerConfigDir(environment), 'cli-plugins'), ...PLUGIN_DIRECTORIES];
-  const find = async (name: string, directories: readonly string[]): Promise<string | null> => {
-    for (const folder of directories) {
-      const path = join(folder, name);
-      if (await isExecutable(path)) return path;
-    }
-    return null;
-  };
-  const hasBuildx = (await find('docker-buildx', folders)) !== null;
-  const plugin = await find('docker-compose', folders);
+  const hasBuildx = (await findPlugin('docker-buildx', environment)) !== null;
+  const plugin = await findPlugin('docker-compose', environment);
   if (plugin !== null) return { program: plugin, prefixArgs: [], hasBuildx };
   const searchPath = (environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin')
     .split(delimiter)
     .filter((folder) => folder !== '');
-  const docker = await find('docker', searchPath);
+  const docker = await findExecutable('docker', searchPath);
   if (docker !== null) return { program: docker, prefixArgs: ['compose'], hasBuildx };
   throw new Fault('COMPOSE_MISSING', 'neither the Docker Compose plugin nor the docker client is installed', {
-    data: { folders },
+    data: { folders: listPluginFolders(environment) },
   });
+}
+
+export const findPlugin = (name: string, environment: Environment): Promise<string | null> =>
+  findExecutable(name, listPluginFolders(environment));
+
+/** Lists the folders in the order in which the Docker CLI searches them. */
+function listPluginFolders(environment: Environment): readonly string[] {
+  const configDir = getDockerConfigDir(environment);
+  const extra = readDockerConfig(configDir)['cliPluginsExtraDirs'];
+  return [...(Array.isArray(extra) ? extra.map(String) : []), join(configDir, 'cli-plugins'), ...PLUGIN_DIRECTORIES];
+}
+
+async function findExecutable(name: string, folders: readonly string[]): Promise<string | null> {
+  for (const folder of folders) {
+    const path = join(folder, name);
+    if (await isExecutable(path)) return path;
+  }
+  return null;
 }
 
 async function isExecutable(path: string): Promise<boolean> {

@@ -6,6 +6,8 @@ import { classifyEngineError } from '../engine-errors.ts';
 export const MAX_ERROR_LINES = 12;
 /** Limits the message about an invalid file, because an include cycle can produce a very long one. */
 const MAX_MESSAGE_LENGTH = 1_000;
+/** Compose 5 has one of these in `status` and the action in `text`. Compose 2 has the action in `status`. */
+const PROGRESS_STATES: ReadonlySet<unknown> = new Set(['Working', 'Done', 'Warning', 'Error']);
 
 /** Parses one line of `--progress json` output. Returns null for a line without information. */
 export function parseProgressLine(line: string): { readonly text: string; readonly isError: boolean } | null {
@@ -16,7 +18,10 @@ export function parseProgressLine(line: string): { readonly text: string; readon
     if (event['error'] === true) return { text: String(event['message'] ?? ''), isError: true };
     if (event['level'] !== undefined) return { text: String(event['msg'] ?? ''), isError: false };
     if (event['id'] === undefined) return null;
-    return { text: [event['id'], event['status'] ?? event['text']].filter(Boolean).join(' '), isError: false };
+    const action = PROGRESS_STATES.has(event['status'])
+      ? [event['text'] ?? event['status'], event['details']]
+      : [event['status'] ?? event['text']];
+    return { text: [event['id'], ...action].filter(Boolean).join(' '), isError: false };
   } catch {
     return { text: line, isError: false };
   }
@@ -51,7 +56,8 @@ export function toComposeFault(output: RunOutput, fallback: FaultCode, clean?: (
     : classifyEngineError(message, fallback, data);
 }
 
-export function toBuildFault(output: RunOutput): Fault {
+/** `credentialHelper` describes the failure of a credential helper during the build. */
+export function toBuildFault(output: RunOutput, credentialHelper?: string): Fault {
   const lines = `${output.stdout}\n${output.stderr}`
     .split('\n')
     .map((line) => line.trimEnd())
@@ -62,7 +68,10 @@ export function toBuildFault(output: RunOutput): Fault {
     'the build failed';
   const data = { exitCode: output.exitCode, lines: lines.slice(-MAX_ERROR_LINES) };
   const classified = classifyEngineError(last, 'BUILD_FAILED', data);
-  return classified.code === 'ENGINE_UNREACHABLE' ? classified : new Fault('BUILD_FAILED', last, { data });
+  if (classified.code === 'ENGINE_UNREACHABLE') return classified;
+  return credentialHelper === undefined
+    ? new Fault('BUILD_FAILED', last, { data })
+    : new Fault('BUILD_FAILED', `${last}; ${credentialHelper}`, { data: { ...data, credentialHelper } });
 }
 
 export function stripDirectories(line: string, overrides: string, directory: string): string {

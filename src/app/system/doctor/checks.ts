@@ -17,6 +17,9 @@ import { CheckFailure } from './check-result.ts';
 
 const MIN_FREE_BYTES = 1024 ** 3;
 const MIN_COMPOSE_VERSION: readonly [number, number] = [2, 40];
+/** From 2.40.2 on, Compose refuses to build with an older plugin. */
+const MIN_BUILDX_VERSION = '0.17.0';
+const BUILDX_HELP = `install the Docker buildx plugin, version ${MIN_BUILDX_VERSION} or newer`;
 /** A commit dated further ahead than this means that the local clock or the committer's clock is wrong. */
 const MAX_CLOCK_SKEW_MS = 5 * 60_000;
 /** Windlass did not exist before this date, so an earlier time means that the clock was never set. */
@@ -110,6 +113,23 @@ export const doctorChecks = {
     if (major < minMajor || (major === minMajor && minor < minMinor))
       throw new CheckFailure(`Compose ${composeVersion} is older than ${MIN_COMPOSE_VERSION.join('.')}`);
     return composeVersion;
+  },
+
+  /** A missing plugin is no failure, because many hosts build nothing and the classic builder still works. */
+  async buildx({ deps }: OperationContext, signal: AbortSignal): Promise<string> {
+    const version = await deps.engine.buildxVersion(signal).catch((error: unknown) => {
+      throw error instanceof Fault && error.code === 'BUILD_FAILED'
+        ? new CheckFailure(error.message, BUILDX_HELP)
+        : error;
+    });
+    if (version === null)
+      return 'not installed: builds use the classic builder, which lacks BuildKit features such as `RUN --mount`';
+    if (version.localeCompare(MIN_BUILDX_VERSION, 'en', { numeric: true }) < 0)
+      throw new CheckFailure(
+        `buildx ${version} is too old: Compose needs ${MIN_BUILDX_VERSION} or newer to build images`,
+        BUILDX_HELP,
+      );
+    return version;
   },
 
   async clock({ deps }: OperationContext, tip: string): Promise<string> {

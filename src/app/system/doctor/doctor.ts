@@ -19,6 +19,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   await check('state', STATE_HELP, () => doctorChecks.state(ctx));
   await check('engine', '', () => doctorChecks.engine(ctx));
   await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () => doctorChecks.compose(ctx));
+  await check('buildx', '', () => doctorChecks.buildx(ctx, signal));
   let tip = '';
   await check('source', 'specify the repository with --source', async () => {
     if (source.spec.url === '') return 'not configured; pass --source to check one';

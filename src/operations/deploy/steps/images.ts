@@ -91,7 +91,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
         for (const image of needs.pull) {
           ctx.note(`pull ${image}`);
           const user = evaluated.resolved.desired.services.find((service) => service.image === image);
-          await engine.pull(image, ctx.signal, user?.fields['platform']);
+          await engine.pull(image, ctx.signal, user?.fields['platform'], (line) => ctx.note(line));
         }
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull));
       } finally {
