@@ -1,5 +1,6 @@
 // The input of a diff, and the state that its steps share.
 import type { Applied } from '../state/applied.ts';
+import type { CreatedRecord } from '../state/created.ts';
 import type { Desired, MountedContent } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, Change, Repair } from './change.ts';
@@ -9,6 +10,8 @@ export interface DiffInput {
   readonly desired: Desired;
   readonly index: ObservedIndex;
   readonly applied: Applied | null;
+  /** What the containers that Windlass created really got. */
+  readonly created?: readonly CreatedRecord[] | undefined;
   readonly adopt: boolean;
   /**
    * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.

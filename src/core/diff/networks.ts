@@ -1,4 +1,5 @@
 // Compares a stack's declared networks with those on the engine.
+import { matchesResourceHash } from '../render/desired-digest.ts';
 import type { Desired } from '../state/desired.ts';
 import type { ObservedContainer, ObservedNetwork } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal, type NetworkDiff } from './context.ts';
@@ -46,7 +47,7 @@ export function diffNetworks(
     idByName.set(network.name, best.id);
     if (network.external || !used.has(network.name)) continue;
     if (best.project !== '' && best.project !== desired.project) {
-      if (best.configHash !== '' && best.configHash !== network.hash)
+      if (best.configHash !== '' && !matchesResourceHash(network, best.configHash))
         warnings.push(`network ${network.name} is used with the options of project ${best.project}, which created it`);
       continue;
     }
@@ -54,7 +55,7 @@ export function diffNetworks(
       add('remove-network', 'network-duplicate', { name: other.name, id: other.id, detail: other.id.slice(0, 12) });
     if (best.project !== desired.project)
       add('refuse', 'network-unlabelled', { name: network.name, detail: 'remove it, or declare it as external' });
-    else if (best.configHash !== '' && network.hash !== '' && best.configHash !== network.hash) {
+    else if (best.configHash !== '' && network.hash !== '' && !matchesResourceHash(network, best.configHash)) {
       changed.add(network.name);
       // Compose stops the stack's containers before it finds out that the engine will not remove the network.
       const users = listExternalUsers(index, best);

@@ -1,4 +1,5 @@
 // Compares a stack's declared volumes with those on the engine.
+import { matchesResourceHash } from '../render/desired-digest.ts';
 import type { Desired } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { type AddChange, formatMissingExternal } from './context.ts';
@@ -18,7 +19,7 @@ export function diffVolumes(desired: Desired, index: ObservedIndex, add: AddChan
       warnings.push(`volume ${volume.name} was not created by this project and is used unchanged`);
       continue;
     }
-    if (existing.configHash !== '' && volume.hash !== '' && existing.configHash !== volume.hash)
+    if (existing.configHash !== '' && volume.hash !== '' && !matchesResourceHash(volume, existing.configHash))
       add('refuse', 'volume-changed', { name: volume.name });
   }
 }

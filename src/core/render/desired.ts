@@ -8,7 +8,10 @@ import type {
   Resources,
 } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
-import { HASH_RECIPE, hashProject } from './config-hash.ts';
+import { toLaterDialect } from './compose-dialect.ts';
+import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
+import { digestDesired } from './desired-digest.ts';
+import { parseRawJson } from './raw-json.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext, ServiceExtension } from './project-context.ts';
 import { findSecretValues } from './secrets/secret-values.ts';
@@ -45,6 +48,8 @@ function readResources(service: ComposeJson): Resources {
   };
 }
 
+export const MAX_FIELD_LENGTH = 400;
+
 const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i;
 
 /**
@@ -73,7 +78,7 @@ export function flattenService(
       /:\/\/[^/\s]*:[^/\s]*@/.test(text) ||
       secretValues.some((value) => text.includes(value))
         ? mask(text)
-        : text.slice(0, 400);
+        : text.slice(0, MAX_FIELD_LENGTH);
   };
   const { depends_on: _order, profiles: _profiles, pull_policy: _pull, scale: _scale, ...rest } = service;
   walk(rest, '', false);
@@ -127,7 +132,9 @@ function getImageName(project: string, name: string, service: ComposeJson): stri
  */
 export function buildDesired(context: ProjectContext, text: string): Desired {
   const model: ComposeJson = JSON.parse(text);
-  const hashes = hashProject(text);
+  const raw = parseRawJson(text);
+  const hashes = hashRawProject(raw);
+  const laterHashes = hashRawProject(toLaterDialect(raw));
   const project = context.project;
   const secretValues = [...new Set([...findSecretValues(model), ...(context.secretValues ?? [])])].filter(
     (value) => value.length >= 4,
@@ -138,6 +145,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       const service = model.services[name];
       const hash = hashes.services.get(name);
       if (!hash) throw new Error(`no hash for service ${name}`);
+      const laterHash = laterHashes.services.get(name)?.hash ?? hash.hash;
       const labels: Record<string, string> = service.labels ?? {};
       const named: [string, string][] = (service.volumes ?? [])
         .filter((volume: ComposeJson) => volume.type === 'volume' && volume.source)
@@ -151,6 +159,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       return {
         name,
         hash: hash.hash,
+        ...(laterHash === hash.hash ? {} : { otherHashes: [laterHash] }),
         definition: hash.needsIds ? (labels[LABELS.definition] ?? null) : null,
         parents: hash.parents,
         ...readExternalContainers(service),
@@ -192,32 +201,13 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
     ...owner,
     volume: getResourceName(model.volumes, owner.volume, project),
   }));
-  const identity = (scaled: boolean) =>
-    digestParts(
-      JSON.stringify([
-        project,
-        services.map((service) => [
-          service.name,
-          service.definition ?? service.hash,
-          service.image,
-          service.build?.digest ?? '',
-          service.oneShot,
-          service.mounts.map((mount) => [mount.target, mount.digest, mount.onChange]),
-          scaled ? service.replicas : 0,
-        ]),
-        networks,
-        volumes,
-        owners,
-      ]),
-    );
   return {
     stack: context.stack,
     project,
     projectDir: context.projectDir,
     revision: context.revision,
     inputDigest: context.inputDigest,
-    digest: identity(true),
-    digestUnscaled: identity(false),
+    ...digestDesired({ project, services, networks, volumes, owners }),
     composeVersion: context.composeVersion,
     recipe: HASH_RECIPE,
     services,

@@ -159,5 +159,8 @@ export function mapEntries(value: RawValue, change: (entry: RawEntry) => RawEntr
   return value.kind === 'object' ? { kind: 'object', entries: value.entries.map(change) } : value;
 }
 
+export const mapItems = (value: RawValue, change: (item: RawValue) => RawValue): RawValue =>
+  value.kind === 'array' ? { kind: 'array', items: value.items.map(change) } : value;
+
 export const mapField = (value: RawValue, key: string, change: (field: RawValue) => RawValue): RawValue =>
   mapEntries(value, (entry) => (entry.key === key ? { ...entry, value: change(entry.value) } : entry));

@@ -2,6 +2,15 @@
 // stored. The full Compose `Model` may contain secrets and is kept only in memory.
 import type { MountSource } from '../render/mounts/mount-sources.ts';
 
+/** A service's container, reduced to the values that are recorded after `up`. */
+export interface CreatedContainer {
+  readonly service: string;
+  readonly configHash: string;
+  readonly isNew: boolean;
+  /** Null if the container was not inspected. */
+  readonly resources: Resources | null;
+}
+
 export interface Resources {
   /** 0 means unlimited. */
   readonly memoryBytes: number;
@@ -39,6 +48,8 @@ export interface DesiredNetwork {
   readonly external: boolean;
   /** Compose's config hash of the definition; '' when external. */
   readonly hash: string;
+  /** The hash of the same definition under an earlier Compose version, if it differs. */
+  readonly formerHash?: string;
   readonly internal: boolean;
 }
 
@@ -47,6 +58,8 @@ export interface DesiredVolume {
   readonly name: string;
   readonly external: boolean;
   readonly hash: string;
+  /** The hash of the same definition under an earlier Compose version, if it differs. */
+  readonly formerHash?: string;
 }
 
 export interface PublishedPort {
@@ -59,8 +72,12 @@ export interface PublishedPort {
 
 export interface DesiredService {
   readonly name: string;
-  /** Equals the `com.docker.compose.config-hash` label of a container created from this definition. */
+  /** The `com.docker.compose.config-hash` label that Compose 2 is expected to give a container of this definition. */
   readonly hash: string;
+  /** The labels that other Compose versions give it. Absent if they agree. */
+  readonly otherHashes?: readonly string[];
+  /** The digest that the same definition had under an earlier Compose version. Read it with `getServiceDigest`. */
+  readonly digest?: string;
   /**
    * The `dev.windlass.definition` label. The diff uses it instead of `hash` when Compose's hash depends on container
    * IDs (`network_mode: service:x`, `volumes_from`).
@@ -144,6 +161,8 @@ export interface Desired {
   readonly revision: string;
   /** SHA-256 of all inputs. While it is unchanged, the stack need not be resolved again. */
   readonly inputDigest: string;
+  /** SHA-256 of all inputs, host files and secrets, without the Compose version. Absent in older records. */
+  readonly versionlessDigest?: string;
   /** SHA-256 of the services, networks, volumes and owners. It decides whether the desired state changed. */
   readonly digest: string;
   /** `digest` without the replica counts. If only `digest` changes, the stack was only scaled. */
@@ -183,4 +202,8 @@ export interface Model {
   readonly text: string;
   /** The variables that `configs` and `secrets` take their content from. Compose's output omits their values. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** By name, the hashes of networks that are current although this Compose version would recreate them. */
+  readonly formerNetworkHashes?: Readonly<Record<string, string>>;
+  /** The engine adapter calls this with the project's containers after each `up`, even a failed one. */
+  readonly recordCreated?: (containers: readonly CreatedContainer[]) => void;
 }

@@ -1,0 +1,50 @@
+// Computes the digests that decide whether a service or a stack changed.
+import type { Desired, DesiredNetwork, DesiredService, DesiredVolume } from '../state/desired.ts';
+import { digestParts } from './content-digests.ts';
+
+/** The digest of a service's definition as the current Compose resolves it. */
+export const getResolvedDigest = (service: DesiredService): string => service.definition ?? service.hash;
+
+/** Identifies a service's definition across Compose versions. */
+export const getServiceDigest = (service: DesiredService): string => service.digest ?? getResolvedDigest(service);
+
+export const isSameDefinition = (before: DesiredService | undefined, after: DesiredService): boolean =>
+  before !== undefined && getServiceDigest(before) === getServiceDigest(after);
+
+/** Whether a network or volume with this config hash label was created from the given definition. */
+export const matchesResourceHash = ({ hash, formerHash }: DesiredNetwork | DesiredVolume, label: string): boolean =>
+  label === hash || label === formerHash;
+
+const withFormerHash = ({ formerHash, ...resource }: DesiredNetwork | DesiredVolume): object =>
+  formerHash === undefined ? resource : { ...resource, hash: formerHash };
+
+export function digestDesired({
+  project,
+  services,
+  networks,
+  volumes,
+  owners,
+}: Pick<Desired, 'project' | 'services' | 'networks' | 'volumes' | 'owners'>): Pick<
+  Desired,
+  'digest' | 'digestUnscaled'
+> {
+  const digest = (isScaled: boolean): string =>
+    digestParts(
+      JSON.stringify([
+        project,
+        services.map((service) => [
+          service.name,
+          getServiceDigest(service),
+          service.image,
+          service.build?.digest ?? '',
+          service.oneShot,
+          service.mounts.map((mount) => [mount.target, mount.digest, mount.onChange]),
+          isScaled ? service.replicas : 0,
+        ]),
+        networks.map(withFormerHash),
+        volumes.map(withFormerHash),
+        owners,
+      ]),
+    );
+  return { digest: digest(true), digestUnscaled: digest(false) };
+}
