@@ -1,5 +1,6 @@
 // Watches the engine: queues the stacks that its events affect, and reports outages.
 import { matchesContainerId } from '../core/diff/namespaces.ts';
+import { listJoinedContainers } from '../core/diff/shared-mounts.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
@@ -50,7 +51,7 @@ export class NodeMonitor {
       evaluations.flatMap((evaluation): [string, readonly string[]][] => {
         const desired =
           getEvaluatedStack(evaluation)?.resolved.desired ?? this.#scope.deps.store.applied(evaluation.name)?.desired;
-        const names = desired?.services.flatMap(({ strangers = [] }) => strangers) ?? [];
+        const names = desired?.services.flatMap(listJoinedContainers) ?? [];
         return names.length === 0 ? [] : [[evaluation.name, names]];
       }),
     );

@@ -33,21 +33,20 @@ export class Pruner {
       revision: snapshot.revision.commit,
       signal: abort,
       stop,
-      shouldKeep: (applied) =>
-        this.#deferToSuccessor(applied, handovers, digest) || this.#deferToOtherWork(applied, trigger),
+      shouldKeep: (applied) => this.#deferToSuccessor(applied, handovers) || this.#deferToOtherWork(applied, trigger),
       onEvent: (event) => reporter.logEvent(event),
     });
     // Another process is removing or changing the stack, so check again later.
     for (const [stack, { code }] of failures) if (code === 'LOCK_HELD') queue.addAfter(stack, RETRY_MS, trigger);
   }
 
-  /** A stack keeps running until the one that takes over its port or name uninstalls it as part of a deploy. */
-  #deferToSuccessor(applied: Applied, handovers: readonly Handover[], digest: string): boolean {
+  /** A stack keeps running until its successor uninstalls it as part of a deploy. */
+  #deferToSuccessor(applied: Applied, handovers: readonly Handover[]): boolean {
     const { deps, reporter } = this.#scope;
     const handover = handovers.find(({ predecessor }) => predecessor.stack === applied.stack);
     if (!handover) return false;
     const ready = deps.store.conditions(handover.successor).find(({ type }) => type === 'Ready');
-    const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune --confirm ${digest}\` to remove it now`;
+    const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune ${applied.stack}\` to remove it now`;
     if (ready?.status === 'False') reporter.updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
     return true;
   }

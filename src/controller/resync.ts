@@ -1,10 +1,11 @@
 // Evaluates all stacks against one observation, queues those that need work, and starts the prune.
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
+import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
 import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
-import { listChangedStacks, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
-import { findHandovers, type Handover } from '../operations/reconcile/handover.ts';
+import type { StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
+import type { Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
@@ -94,7 +95,7 @@ export class Resync {
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
       const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
       evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
-      handovers = findHandovers(listChangedStacks(evaluations), index, outgoing.pruned);
+      handovers = await findAllHandovers(ctx, evaluations, index, outgoing.pruned);
     } catch (error) {
       monitor.reportError(error);
       return;

@@ -12,6 +12,7 @@ import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { findFollowUpWork } from './follow-up.ts';
 import { baseDeployOptions, type PlanView } from './plan.ts';
 import {
   concludeDeploy,
@@ -100,7 +101,42 @@ export async function applyPlan(
   });
   for (const [name, fault] of pruned.failures) failures.set(name, fault);
   await recoverStacks(kept.map(({ predecessor }) => predecessor.stack).filter((name) => view.interrupted.has(name)));
-  return { outcome, removed: [...(outcome?.removed ?? []), ...pruned.removed], kept, failures };
+  const removed = [...(outcome?.removed ?? []), ...pruned.removed];
+  if (outcome || removed.length > 0) {
+    const isSkipped = (name: string): boolean =>
+      held.has(name) || view.waiting.has(name) || failures.has(name) || Boolean(outcome?.notStarted.includes(name));
+    await followUp(ctx, view, isSkipped, failures, options);
+  }
+  return { outcome, removed, kept, failures };
+}
+
+/** Repairs what this apply has changed for other stacks, so that the next plan is empty. */
+async function followUp(
+  ctx: OperationContext,
+  view: PlanView,
+  isSkipped: (stack: string) => boolean,
+  failures: Map<string, Fault>,
+  options: Pick<DeployOptions, 'signal' | 'stop' | 'progress' | 'trigger'>,
+): Promise<void> {
+  const done = new Set<string>();
+  // One repair may cause the next. Each stack is repaired at most once, so that a cycle ends.
+  while (!options.stop?.aborted && !options.signal?.aborted) {
+    // After a failure the engine may be unreachable, and that failure is the one to report.
+    const stacks = await findFollowUpWork(ctx, view, (name) => done.has(name) || isSkipped(name)).catch(
+      (error: unknown) => {
+        if (failures.size === 0) throw error;
+        return [];
+      },
+    );
+    if (stacks.length === 0) return;
+    const outcome = await deployUnblocked({ ...baseDeployOptions(ctx, view), ...options, stacks });
+    for (const planned of stacks) {
+      done.add(planned.name);
+      const fault = outcome.failures.get(planned.name) ?? null;
+      if (fault) failures.set(planned.name, fault);
+      if (!outcome.notStarted.includes(planned.name)) await concludeDeploy(ctx, planned, fault, view.snapshot);
+    }
+  }
 }
 
 /** Implements `onFailure: rollback` as the controller does. The apply still counts as failed. */

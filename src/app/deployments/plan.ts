@@ -12,8 +12,9 @@ import { listInventory, listUndeclared } from '../../operations/lifecycle/invent
 import { type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
-import { listChangedStacks, type StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
-import { findHandovers, type Handover } from '../../operations/reconcile/handover.ts';
+import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
+import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { Handover } from '../../operations/reconcile/handover.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { listUnguarded } from '../../operations/reconcile/prune.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
@@ -22,6 +23,7 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { isLocked } from '../../state/leases.ts';
 import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
+import { planDependents } from './plan-dependents.ts';
 import { findHolds, type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
@@ -41,7 +43,7 @@ export interface PlanView extends SelectedWork {
   readonly prunePlan: PrunePlan;
   /** The undeclared stacks that were created by a request and were never in git. */
   readonly byRequest: readonly string[];
-  /** The pruned stacks whose port or name is taken over. Each is removed just before its successor starts. */
+  /** The pruned stacks that another stack takes over from. Each is removed just before its successor starts. */
   readonly handovers: readonly Handover[];
   /** The plan's digest, or '' if there is nothing to deploy. */
   readonly digest: string;
@@ -68,13 +70,15 @@ export async function createPlan(
   const inventory = listInventory(ctx.deps);
   const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const outgoing = prune ? listUnguarded(prunePlan) : [];
-  const evaluations = await ctx.revisions.evaluate(names, snapshot, index, {
+  const separate = await ctx.revisions.evaluate(names, snapshot, index, {
     pruned: outgoing,
     undeclared: listUndeclared(snapshot.fleet, inventory),
   });
-  const held = await findHolds(ctx, evaluations, snapshot, withoutData);
-  const { work, waiting } = selectWork(ctx, evaluations, held, { ...MANUAL_POLICY, obeysWindows });
-  const handovers = findHandovers(listChangedStacks(evaluations), index, outgoing);
+  const held = await findHolds(ctx, separate, snapshot, withoutData);
+  const policy = { ...MANUAL_POLICY, obeysWindows };
+  const evaluations = await planDependents(ctx, separate, index, (all) => selectWork(ctx, all, held, policy).work);
+  const { work, waiting } = selectWork(ctx, evaluations, held, policy);
+  const handovers = await findAllHandovers(ctx, evaluations, index, outgoing);
   const layers = orderStacks(snapshot.fleet.stacks, work);
   const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
   const uninstallHooks = await previewUninstallHooks(ctx, prunePlan);

@@ -4,7 +4,9 @@ import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
-import { type PruneOutcome, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
+import { findBlockedRenames } from '../../operations/reconcile/blocked-renames.ts';
+import type { Handover } from '../../operations/reconcile/handover.ts';
+import { listOutgoingStacks, type PruneOutcome, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
 import { deleteRequestStack, isTemporaryStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
@@ -71,7 +73,15 @@ export async function pruneStacks(
       'PLAN_STALE',
       `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
     );
+  // Confirming a list does not say that a renamed stack may start on empty data. Only naming the stack does.
+  const renames = names.length > 0 ? [] : await listBlockedRenames(ctx, revision, prunePlan);
   return uninstallUndeclared(ctx, prunePlan.removable, {
+    shouldKeep: ({ stack }) => {
+      const rename = renames.find(({ predecessor }) => predecessor.stack === stack);
+      if (!rename) return false;
+      const message = `cannot prune stack ${stack}: stack ${rename.successor} may be its new name, and would start without its data`;
+      throw new Fault('STACK_RENAMED', message);
+    },
     trigger: 'prune',
     revision,
     signal,
@@ -80,4 +90,23 @@ export async function pruneStacks(
       if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.state, applied.stack, false);
     },
   });
+}
+
+async function listBlockedRenames(
+  ctx: OperationContext,
+  revision: string,
+  { removable }: PrunePlan,
+): Promise<readonly Handover[]> {
+  const snapshot = await ctx.reader.read(revision);
+  const { stacks, broken } = snapshot.fleet;
+  const added = [...stacks.keys(), ...broken.keys()].filter((name) => ctx.deps.store.applied(name) === null);
+  if (added.length === 0) return [];
+  const index = await ctx.observer.observe('known');
+  const evaluations = await ctx.revisions.evaluate(
+    added,
+    snapshot,
+    index,
+    listOutgoingStacks(ctx.deps, snapshot.fleet),
+  );
+  return findBlockedRenames(ctx, evaluations, index, removable);
 }

@@ -9,7 +9,7 @@ import { identifyContainer, listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { isOnlyRehashed } from './fields.ts';
 import { findEditedMounts } from './mounts.ts';
-import { diffNetworks } from './networks.ts';
+import { diffNetworks, listExternalUsers } from './networks.ts';
 import { findObservedImage, type ObservedIndex } from './observed-index.ts';
 import { staysCompleted } from './one-shots.ts';
 import { diffService, restartDependents } from './services.ts';
@@ -57,7 +57,11 @@ export function diffStack(input: DiffInput): StackDiff {
   diffVolumes(desired, index, add, warnings);
   const { leaves, takesOver } = findReplacedVolumes(desired, index, containers);
   warnings.push(...leaves, ...takesOver);
-  const networkDiff = diffNetworks(desired, index, containers, add, warnings);
+  const wanted = new Set(desired.services.map((service) => service.name));
+  const unwanted = containers.filter((container) => !wanted.has(container.service));
+  const startedManually = unwanted.filter((container) => isOfDisabledProfile(input, container));
+  const managed = containers.filter((container) => !startedManually.includes(container));
+  const networkDiff = diffNetworks(desired, index, managed, add, warnings);
   const context: ServiceContext = {
     ...input,
     containers,
@@ -75,9 +79,6 @@ export function diffStack(input: DiffInput): StackDiff {
   }
   restartDependents(context, changes);
 
-  const wanted = new Set(desired.services.map((service) => service.name));
-  const unwanted = containers.filter((container) => !wanted.has(container.service));
-  const startedManually = unwanted.filter((container) => isOfDisabledProfile(input, container));
   for (const container of unwanted)
     if (!startedManually.includes(container)) add('remove', 'service-removed', identifyContainer(container));
 
@@ -97,14 +98,10 @@ export function diffStack(input: DiffInput): StackDiff {
   const declaredNetworks = new Set(desired.networks.map((network) => network.name));
   for (const network of index.networks.get(desired.project) ?? []) {
     if (declaredNetworks.has(network.name)) continue;
-    const externalContainer = index.observed.containers.find(
-      (container) =>
-        (container.project !== desired.project || startedManually.includes(container)) &&
-        container.networks.some((net) => net.id === network.id),
-    );
+    const [externalContainer] = listExternalUsers(index, network, managed);
     if (externalContainer)
       warnings.push(
-        `network ${network.name} is no longer declared, but is kept because ${externalContainer.name} uses it`,
+        `network ${network.name} is no longer declared, but is kept while ${externalContainer.name} uses it`,
       );
     else add('remove-network', 'network-removed', { name: network.name, id: network.id });
   }

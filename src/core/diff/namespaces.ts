@@ -20,12 +20,12 @@ export const findExternalContainer = ({ observed }: ObservedIndex, name: string)
   observed.containers.find((container) => matchesContainerId(name, container.id));
 
 /**
- * Whether `name` now refers to a different container than the one that was joined. False while no container has the
- * name.
+ * Whether `name` now refers to a different container than the one that was joined. False until that container runs,
+ * because the engine cannot join it earlier.
  */
 export function isExternalReplaced(index: ObservedIndex, { detail }: ObservedContainer, name: string): boolean {
   const existing = findExternalContainer(index, name);
-  return existing !== undefined && detail !== null && !detail.shares.some(({ id }) => id === existing.id);
+  return existing?.state === 'running' && detail !== null && !detail.shares.some(({ id }) => id === existing.id);
 }
 
 /** Finds the parent whose restart invalidates a namespace of this container. A restarted parent gets new namespaces. */

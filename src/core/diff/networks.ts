@@ -8,14 +8,20 @@ import type { ObservedIndex } from './observed-index.ts';
 const MAX_USERS_SHOWN = 5;
 
 /**
- * Lists the attached containers that the network's project does not replace. Stopped containers of other projects count
- * too, because they could not start without the network. One that never started knows the network only by name.
+ * Lists the attached containers that are not among the stack's `own`. Stopped ones count too, because they could not
+ * start without the network, except for finished one-off runs. One that never started knows the network only by name.
  */
-export const listExternalUsers = (index: ObservedIndex, network: ObservedNetwork): readonly ObservedContainer[] =>
+export const listExternalUsers = (
+  index: ObservedIndex,
+  network: ObservedNetwork,
+  own: readonly ObservedContainer[],
+): readonly ObservedContainer[] =>
   index.observed.containers.filter(
-    ({ project, oneOff, state, networks }) =>
-      (project !== network.project || (oneOff && state === 'running')) &&
-      networks.some(({ id, name }) => id === network.id || (id === '' && name === network.name)),
+    (container) =>
+      container.networks.some(({ id, name }) => id === network.id || (id === '' && name === network.name)) &&
+      !own.includes(container) &&
+      container.state !== 'removing' &&
+      (!container.oneOff || container.state === 'running'),
   );
 
 function formatUsers(users: readonly ObservedContainer[]): string {
@@ -58,10 +64,10 @@ export function diffNetworks(
     else if (best.configHash !== '' && network.hash !== '' && !matchesResourceHash(network, best.configHash)) {
       changed.add(network.name);
       // Compose stops the stack's containers before it finds out that the engine will not remove the network.
-      const users = listExternalUsers(index, best);
+      const users = listExternalUsers(index, best, containers);
       if (users.length > 0) add('refuse', 'network-in-use', { name: network.name, detail: formatUsers(users) });
     } else if (best.internal !== network.internal) {
-      const [externalContainer] = listExternalUsers(index, best);
+      const [externalContainer] = listExternalUsers(index, best, containers);
       if (externalContainer)
         warnings.push(
           `network ${network.name} was recreated manually with different options, but is kept because ${externalContainer.name} uses it`,

@@ -8,6 +8,7 @@ import { diffFields, isOnlyRehashed } from './fields.ts';
 import { findImageChange } from './images.ts';
 import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostParent, isExternalReplaced } from './namespaces.ts';
+import { findChangedMountProvider } from './shared-mounts.ts';
 
 export function findRecreateReason(
   context: ServiceContext,
@@ -48,6 +49,9 @@ export function findRecreateReason(
   const external = service.strangers?.find((name) => isExternalReplaced(index, container, name));
   if (external && !isFinished(context, service, container, before))
     return { cause: 'stranger-replaced', detail: external };
+  const provider = findChangedMountProvider(index, service, container);
+  if (provider && !isFinished(context, service, container, before))
+    return { cause: 'shared-mounts-changed', detail: provider };
   const changedNetwork = service.networks.find((network) => networkDiff.changed.has(network.name));
   if (changedNetwork) return { cause: 'network-changed', detail: changedNetwork.name };
   const altered = service.networks.find((network) => networkDiff.altered.has(network.name));

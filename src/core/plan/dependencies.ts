@@ -1,5 +1,8 @@
-// Deploy order between stacks: declared dependencies, and those that follow from shared networks and volumes.
+// Deploy order between stacks: declared dependencies, and those that follow from shared networks, volumes and
+// containers.
+import { getContainerName } from '../diff/containers.ts';
 import type { ObservedIndex } from '../diff/observed-index.ts';
+import { listJoinedContainers } from '../diff/shared-mounts.ts';
 import { hashProject } from '../render/config-hash.ts';
 import type { LoadedStack } from '../spec/loaded.ts';
 import type { Desired } from '../state/desired.ts';
@@ -9,8 +12,9 @@ export interface Dependency {
   readonly stack: string;
   /**
    * - `declared`: named in `integrate` or `dependsOn`.
-   * - `creator`: it creates a missing network or volume that the dependent stack uses as external.
-   * - `co-creator`: both declare the missing resource. They must not race, but either can do without the other.
+   * - `creator`: it creates a missing network, volume or container that the dependent stack uses.
+   * - `co-creator`: both declare the missing resource, or it may replace a resource that the dependent stack uses. They
+   *   must not race, but either can do without the other.
    */
   readonly kind: 'declared' | 'creator' | 'co-creator';
 }
@@ -47,8 +51,46 @@ function listMissingResources(desired: Desired, index: ObservedIndex): readonly 
   ];
 }
 
-export const hasMissingResources = (desired: Desired, index: ObservedIndex): boolean =>
-  listMissingResources(desired, index).length > 0;
+/** Lists the existing networks of other projects that the stack uses. */
+const listForeignNetworks = ({ project, networks }: Desired, index: ObservedIndex) =>
+  networks
+    .flatMap(({ name }) => index.networksByName.get(name) ?? [])
+    .filter((network) => network.project !== '' && network.project !== project);
+
+/** If this is false, `inferDependencies` finds nothing for the stack. */
+export const mayDependOnOthers = (desired: Desired, index: ObservedIndex): boolean =>
+  listMissingResources(desired, index).length > 0 ||
+  listForeignNetworks(desired, index).length > 0 ||
+  desired.services.some((service) => listJoinedContainers(service).length > 0);
+
+interface Candidate {
+  readonly stack: string;
+  readonly creator: string;
+  /** The stack cannot be deployed unless the creator is. */
+  readonly external: boolean;
+}
+
+/** A stack follows the one that declares a container which it joins, and the one that recreates its network. */
+function listReplacers(projects: readonly Desired[], index: ObservedIndex): readonly Candidate[] {
+  const byProject = new Map(projects.map((desired) => [desired.project, desired]));
+  const owners = new Map<string, string>();
+  for (const desired of projects)
+    for (const service of desired.services)
+      for (let number = 1; number <= service.replicas; number++)
+        owners.set(getContainerName(desired, service, number), desired.stack);
+  const existing = new Set(index.observed.containers.map(({ name }) => name));
+  return projects.flatMap((desired) => [
+    ...desired.services.flatMap(listJoinedContainers).flatMap((name) => {
+      const creator = owners.get(name);
+      return creator === undefined ? [] : [{ stack: desired.stack, creator, external: !existing.has(name) }];
+    }),
+    ...listForeignNetworks(desired, index).flatMap(({ name, project, configHash }) => {
+      const owner = byProject.get(project);
+      const isChanged = owner?.networks.some((net) => net.name === name && !net.external && net.hash !== configHash);
+      return owner && isChanged ? [{ stack: desired.stack, creator: owner.stack, external: false }] : [];
+    }),
+  ]);
+}
 
 /** Whether the definition has more than a name, such as a subnet or driver options. */
 function hasOptions({ kind, resource: { name, hash } }: ResourceUse): boolean {
@@ -57,8 +99,8 @@ function hasOptions({ kind, resource: { name, hash } }: ResourceUse): boolean {
 }
 
 /**
- * Returns, by stack, the stacks that must create a network or volume first. Resources that exist impose no order. Among
- * several declarations one with options wins, because the first definition is the one that takes effect. An edge that
+ * Returns, by stack, the stacks that must create a network, volume or container first. Among several
+ * declarations one with options wins, because the first definition is the one that takes effect. An edge that
  * would close a cycle is dropped, so declared dependencies always win.
  */
 export function inferDependencies(
@@ -68,10 +110,9 @@ export function inferDependencies(
 ): ReadonlyMap<string, readonly Dependency[]> {
   const inferred = new Map<string, Dependency[]>();
   const edges = new Map([...declarations].map(([name, stack]) => [name, [...listDeclaredDependencies(stack)]]));
-  const uses = projects
-    .toSorted((a, b) => (a.stack < b.stack ? -1 : 1))
-    .flatMap((desired) => listMissingResources(desired, index));
-  const candidates = [...Map.groupBy(uses, ({ kind, resource }) => `${kind} ${resource.name}`).values()]
+  const sorted = projects.toSorted((a, b) => (a.stack < b.stack ? -1 : 1));
+  const uses = sorted.flatMap((desired) => listMissingResources(desired, index));
+  const candidates: Candidate[] = [...Map.groupBy(uses, ({ kind, resource }) => `${kind} ${resource.name}`).values()]
     .filter((users) => users.length > 1)
     .flatMap((users) => {
       const creators = users.filter(({ resource }) => !resource.external);
@@ -79,6 +120,7 @@ export function inferDependencies(
       if (creator === undefined) return [];
       return users.map(({ stack, resource: { external } }) => ({ stack, creator, external }));
     });
+  candidates.push(...listReplacers(sorted, index));
   for (const { stack, creator, external } of candidates.sort((a, b) => Number(b.external) - Number(a.external))) {
     const providers = edges.get(stack);
     if (!providers || stack === creator) continue;

@@ -5,10 +5,10 @@ import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import {
-  hasMissingResources,
   inferDependencies,
   listDeclaredDependencies,
   listRequiredStacks,
+  mayDependOnOthers,
 } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
@@ -29,6 +29,7 @@ import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
 import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './port-and-name-conflicts.ts';
+import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-stacks.ts';
 import { checkStrandedData } from './stranded-data.ts';
 
 export class StackEvaluator {
@@ -60,18 +61,24 @@ export class StackEvaluator {
       snapshot,
       index,
     );
+    const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
+    const kept = [...renames.values()].flatMap(listKeptStacks);
+    const leaving = { ...outgoing, pruned: outgoing.pruned.filter(({ stack }) => !kept.includes(stack)) };
     const conflicts = findClaimConflicts(
       evaluations.filter(
         (evaluation): evaluation is EvaluatedStack => evaluation.kind === 'evaluated' && !isAbsent(evaluation.stack),
       ),
       index,
-      outgoing,
+      leaving,
     );
     const dataFaults = new Map<string, Fault>();
     for (const evaluation of evaluations) {
       const fault =
         evaluation.kind === 'evaluated'
-          ? ((await checkStrandedData(this.#deps, evaluation)) ?? (await this.#findFileConflict(evaluation)))
+          ? (renames.get(evaluation.name) ??
+            (conflicts.has(evaluation.name) ? null : checkSecondCopy(this.#deps, evaluation, leaving)) ??
+            (await checkStrandedData(this.#deps, evaluation)) ??
+            (await this.#findFileConflict(evaluation)))
           : null;
       if (fault) dataFaults.set(evaluation.name, fault);
     }
@@ -93,6 +100,27 @@ export class StackEvaluator {
     });
   }
 
+  /** Also checks the new stacks that were not selected: their former names must not be handed over to another stack. */
+  async #checkRenames(
+    evaluations: readonly StackEvaluation[],
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    outgoing: OutgoingStacks,
+  ): Promise<ReadonlyMap<string, Fault>> {
+    const faults = new Map<string, Fault>();
+    const isNew = (name: string): boolean => this.#deps.store.applied(name) === null;
+    if (outgoing.undeclared.length === 0) return faults;
+    const unselected = (outgoing.pruned.length > 0 ? [...snapshot.fleet.stacks.keys()] : []).filter(
+      (name) => evaluations.every((evaluation) => evaluation.name !== name) && isNew(name),
+    );
+    const others = await Promise.all(unselected.map((name) => this.evaluateStack(name, snapshot, index)));
+    for (const evaluation of [...evaluations, ...others]) {
+      const fault = evaluation.kind === 'evaluated' ? await checkRenamedData(this.#deps, evaluation, outgoing) : null;
+      if (fault) faults.set(evaluation.name, fault);
+    }
+    return faults;
+  }
+
   #addInferredDependencies(
     results: readonly StackEvaluation[],
     { fleet }: FleetSnapshot,
@@ -100,7 +128,7 @@ export class StackEvaluator {
   ): readonly StackEvaluation[] {
     const evaluated = results.filter((result) => result.kind === 'evaluated');
     for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
-    if (!evaluated.some(({ resolved }) => hasMissingResources(resolved.desired, index))) return results;
+    if (!evaluated.some(({ resolved }) => mayDependOnOthers(resolved.desired, index))) return results;
     const projects = [...fleet.stacks.values()].flatMap((stack) => this.#projects.get(stack) ?? []);
     const inferred = inferDependencies(fleet.stacks, projects, index);
     return results.map((result) =>

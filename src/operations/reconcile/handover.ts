@@ -1,14 +1,15 @@
-// Finds the ports and container names that pass from a pruned stack to a declared one.
+// Finds the ports, container names and services that pass from a pruned stack to a declared one.
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
 import {
   addressesOverlap,
-  type Claimant,
   formatPort,
   indexPortClaims,
   listDeclaredNames,
   listDeclaredPorts,
 } from './port-and-name-claims.ts';
+import { listFormerNames } from './renamed-stacks.ts';
 
 export interface Handover {
   /** The stack that is being pruned. */
@@ -19,16 +20,17 @@ export interface Handover {
 }
 
 /**
- * Finds the pruned stacks whose port or container name one of `stacks` needs. Each is removed just before its successor
- * starts, and keeps running if the successor cannot be deployed.
+ * Finds the pruned stacks whose port or container name one of `stacks` needs, or that it is a rename of. Each is removed
+ * just before its successor starts, and keeps running if the successor cannot be deployed.
  */
 export function findHandovers(
-  stacks: readonly Claimant[],
+  stacks: readonly EvaluatedStack[],
   index: ObservedIndex,
   outgoing: readonly Applied[],
 ): readonly Handover[] {
   if (outgoing.length === 0) return [];
   const taken = indexPortClaims(index, (project) => project);
+  const formerNames = new Map(stacks.map((stack) => [stack.name, listFormerNames(stack, outgoing)]));
   return outgoing.flatMap((predecessor): Handover[] => {
     const names = new Set((index.containers.get(predecessor.project) ?? []).map((container) => container.name));
     for (const { name, resolved } of stacks) {
@@ -42,6 +44,7 @@ export function findHandovers(
       const wanted = listDeclaredNames(resolved.desired).find((entry) => names.has(entry.name));
       if (wanted) return [{ predecessor, resource: `container name ${wanted.name}`, successor: name }];
     }
-    return [];
+    const renamed = stacks.find(({ name }) => formerNames.get(name)?.includes(predecessor));
+    return renamed ? [{ predecessor, resource: 'services', successor: renamed.name }] : [];
   });
 }

@@ -4,6 +4,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
+import { followsOtherDeploy } from './follows-deploy.ts';
 import { needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';
 
@@ -31,6 +32,7 @@ export function collectStackFacts(
 ): StackFacts {
   const { stack, diff } = evaluated;
   const isDrift = diff.situation === 'drift';
+  const isRejoin = isDrift && followsOtherDeploy(deps, evaluated);
   return {
     nowMs: deps.clock.nowMs(),
     hold,
@@ -38,9 +40,9 @@ export function collectStackFacts(
     isDrift,
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,
-    drift: stack.drift,
+    drift: isRejoin ? 'heal' : stack.drift,
     onFailure: stack.onFailure,
-    healTimes: isDrift ? readHealTimes(deps, evaluated.name) : [],
+    healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
     unreadyDependency,
     windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,
   };

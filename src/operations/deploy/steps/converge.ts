@@ -1,6 +1,7 @@
 // The deploy step that changes the engine. It is satisfied when the stack's diff is empty.
 import type { Change } from '../../../core/diff/change.ts';
 import { listReloadMounts } from '../../../core/diff/mounts.ts';
+import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
 import { Fault } from '../../../core/fault.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
@@ -19,6 +20,12 @@ const MAX_ROUNDS = 3;
  * migration.
  */
 const isRepeatable = (change: Change): boolean => change.repair !== 'start' || change.cause === 'never-started';
+
+/** Such a plan depends on containers of other stacks, which may have changed in this run or failed to. */
+const isAffectedByOthers = (planned: EvaluatedStack | undefined): boolean =>
+  planned !== undefined &&
+  (planned.diff.changes.some(({ cause }) => cause === 'network-changed') ||
+    planned.resolved.desired.services.some((service) => listJoinedContainers(service).length > 0));
 
 function createStillDiffersFault(changes: readonly Change[]): Fault {
   const message = `the stack still differs after ${MAX_ROUNDS} repair rounds: ${changes.map(formatChange).join('; ')}`;
@@ -76,7 +83,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
         for (let round = 1; ; round++) {
           const evaluated = await getEvaluation(
             run,
-            { cache: ctx.cache, fresh: round > 1 || ctx.fresh },
+            { cache: ctx.cache, fresh: round > 1 || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack)) },
             payload.stack,
           );
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);

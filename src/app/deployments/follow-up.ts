@@ -1,0 +1,43 @@
+// Finds the work that an apply has caused in stacks that were already deployed or in sync, such as removing a network
+// that its last user has just left. No order of the stacks can avoid it: that user needed the new network first.
+import type { Cause } from '../../core/diff/change.ts';
+import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
+import { isLocked } from '../../state/leases.ts';
+import type { PlanView } from './plan.ts';
+
+const CROSS_STACK_CAUSES: ReadonlySet<Cause> = new Set([
+  'network-removed',
+  'stranger-replaced',
+  'shared-mounts-changed',
+  'namespace-lost',
+  'parent-recreated',
+  'dependency-anew',
+]);
+
+/** Any other drift appeared after the plan was confirmed, so such a stack is left to the next plan. */
+export async function findFollowUpWork(
+  ctx: OperationContext,
+  view: PlanView,
+  isSkipped: (stack: string) => boolean,
+): Promise<readonly EvaluatedStack[]> {
+  const candidates = view.evaluations.filter(
+    (evaluation): evaluation is EvaluatedStack =>
+      evaluation.kind === 'evaluated' &&
+      dependsOnOtherStacks(evaluation) &&
+      !isSkipped(evaluation.name) &&
+      !isLocked(ctx.deps, evaluation.name),
+  );
+  if (candidates.length === 0) return [];
+  const index = await ctx.observer.observe(candidates.map(({ name }) => name));
+  const current = await Promise.all(candidates.map((planned) => ctx.evaluator.reevaluate(planned, index)));
+  return current.filter(
+    ({ diff, attempt }) =>
+      !attempt && diff.situation === 'drift' && diff.changes.every(({ cause }) => CROSS_STACK_CAUSES.has(cause)),
+  );
+}
+
+const dependsOnOtherStacks = ({ resolved: { desired }, index }: EvaluatedStack): boolean =>
+  desired.services.some((service) => listJoinedContainers(service).length > 0) ||
+  (index.networks.get(desired.project) ?? []).some(({ name }) => desired.networks.every((kept) => kept.name !== name));

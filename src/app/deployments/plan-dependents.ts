@@ -1,0 +1,67 @@
+// Adds to a plan what its changes mean for the containers of other stacks that join the changed containers.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
+import { predictContainers, renewsNamespaces } from '../../core/plan/predict-containers.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+
+/** `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
+export async function planDependents(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  index: ObservedIndex,
+  select: (evaluations: readonly StackEvaluation[]) => readonly EvaluatedStack[],
+): Promise<readonly StackEvaluation[]> {
+  const dependents = evaluations.filter(
+    (evaluation): evaluation is EvaluatedStack =>
+      evaluation.kind === 'evaluated' &&
+      evaluation.resolved.desired.services.some((service) => listJoinedContainers(service).length > 0),
+  );
+  let planned = evaluations;
+  // A dependent may have dependents of its own. Each round follows one more link of such a chain.
+  for (let round = 0, isChanged = true; isChanged && round < dependents.length; round++) {
+    isChanged = false;
+    const work = select(planned);
+    for (const dependent of dependents) {
+      const others = work
+        .filter(({ name }) => name !== dependent.name)
+        .map(({ resolved, diff }) => ({ desired: resolved.desired, changes: diff.changes }));
+      if (others.length === 0) continue;
+      const { diff } = await ctx.evaluator.reevaluate(dependent, predictContainers(index, others));
+      planned = planned.map((evaluation) => {
+        if (evaluation.name !== dependent.name || evaluation.kind !== 'evaluated') return evaluation;
+        isChanged ||= JSON.stringify(diff.changes) !== JSON.stringify(evaluation.diff.changes);
+        return { ...evaluation, diff };
+      });
+    }
+  }
+  return warnAboutSkippedDependents(ctx, planned, select(planned));
+}
+
+/** A dependent that is not selected, held or refused keeps the namespaces of the old container. */
+function warnAboutSkippedDependents(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  work: readonly EvaluatedStack[],
+): readonly StackEvaluation[] {
+  if (work.length === 0) return evaluations;
+  const skipped = listInventory(ctx.deps)
+    .filter(({ stack }) => !work.some(({ name }) => name === stack))
+    .flatMap(({ stack, desired }) =>
+      desired.services.flatMap(({ name, strangers = [] }) => strangers.map((joined) => ({ stack, name, joined }))),
+    );
+  return evaluations.map((evaluation) => {
+    if (evaluation.kind !== 'evaluated' || !work.includes(evaluation)) return evaluation;
+    const { diff } = evaluation;
+    const warnings = skipped
+      .filter(({ joined }) => diff.changes.some((change) => change.name === joined && renewsNamespaces(change)))
+      .map(
+        ({ stack, name, joined }) =>
+          `service ${name} of stack ${stack} shares a namespace of ${joined} and loses it until ${stack} is applied too`,
+      );
+    return warnings.length === 0
+      ? evaluation
+      : { ...evaluation, diff: { ...diff, warnings: [...diff.warnings, ...warnings] } };
+  });
+}

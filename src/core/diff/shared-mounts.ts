@@ -1,0 +1,49 @@
+// Compares the mounts that a container copied with `volumes_from: container:NAME` with those of that container now.
+// The copy is made at creation and outlives its source, so only a source with other mounts requires a new container.
+import type { DesiredService } from '../state/desired.ts';
+import { listServiceMounts } from '../state/desired-mounts.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { listAnonymousMounts } from './containers.ts';
+import { findExternalContainer } from './namespaces.ts';
+import type { ObservedIndex } from './observed-index.ts';
+
+/** Lists the external containers in `volumes_from`. */
+export const listMountProviders = ({ fields }: DesiredService): readonly string[] =>
+  Object.entries(fields).flatMap(([path, value]) =>
+    path.startsWith('volumes_from.') && value.startsWith('container:') ? [value.split(':')[1] ?? ''] : [],
+  );
+
+/** Lists the external containers whose namespaces or volumes the service shares. */
+export const listJoinedContainers = (service: DesiredService): readonly string[] => [
+  ...(service.strangers ?? []),
+  ...listMountProviders(service),
+];
+
+/**
+ * Finds the provider that was recreated with a mount that the container lacks. Anonymous volumes are ignored, because
+ * the container may hold the last reference to the data in the old one.
+ */
+export function findChangedMountProvider(
+  index: ObservedIndex,
+  service: DesiredService,
+  container: ObservedContainer,
+): string | undefined {
+  // The service's own mounts win over shared ones, and a later provider over an earlier one.
+  const taken = new Set(listServiceMounts(service).map(({ destination }) => destination));
+  return listMountProviders(service).findLast((name) => {
+    const provider = findExternalContainer(index, name);
+    const shared = provider?.mounts.filter(({ destination }) => !taken.has(destination)) ?? [];
+    for (const { destination } of shared) taken.add(destination);
+    if (!provider || provider.createdAtMs < container.createdAtMs) return false;
+    return shared.some(
+      (mount) =>
+        (mount.kind === 'bind' ||
+          (mount.kind === 'volume' && !listAnonymousMounts(provider).includes(mount.destination))) &&
+        !container.mounts.some(
+          ({ destination, name, source }) =>
+            destination === mount.destination &&
+            (mount.kind === 'volume' ? name === mount.name : source === mount.source),
+        ),
+    );
+  });
+}

@@ -1,0 +1,64 @@
+// Predicts the containers that planned changes leave behind, so that the stacks which join them can be planned too.
+import type { Change } from '../diff/change.ts';
+import { indexObserved, type ObservedIndex } from '../diff/observed-index.ts';
+import type { Desired } from '../state/desired.ts';
+import { listServiceMounts } from '../state/desired-mounts.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+
+export interface PlannedChanges {
+  readonly desired: Desired;
+  readonly changes: readonly Change[];
+}
+
+const AFTER_EVERY_START = '9999-12-31T00:00:00Z';
+
+/** Whether the change gives the container new namespaces. */
+export const renewsNamespaces = ({ repair }: Change): boolean =>
+  repair === 'create' || repair === 'recreate' || repair === 'start' || repair === 'restart';
+
+/**
+ * Returns the observation as it will be after the changes. Only what a joining container depends on is predicted: the
+ * ID, the start time and the mounts.
+ */
+export function predictContainers(index: ObservedIndex, plans: readonly PlannedChanges[]): ObservedIndex {
+  const containers = new Map(index.observed.containers.map((container) => [container.id, container]));
+  for (const { desired, changes } of plans)
+    for (const change of changes.filter(renewsNamespaces)) {
+      const service = desired.services.find(({ name }) => name === change.service);
+      if (!service) continue;
+      const existing = containers.get(change.id ?? '');
+      const isKept = existing !== undefined && change.repair !== 'recreate';
+      const base: ObservedContainer = isKept
+        ? existing
+        : {
+            ...NEW_CONTAINER,
+            id: `planned-${change.name}`,
+            name: service.containerName ?? change.name,
+            project: desired.project,
+            service: service.name,
+            mounts: listServiceMounts(service).filter(({ name, source }) => name !== '' || source.startsWith('/')),
+          };
+      const detail = base.detail && { ...base.detail, startedAt: AFTER_EVERY_START };
+      containers.set(change.id ?? base.id, { ...base, state: 'running', detail });
+    }
+  return indexObserved({ ...index.observed, containers: [...containers.values()] });
+}
+
+const NEW_CONTAINER: Omit<ObservedContainer, 'id' | 'name' | 'project' | 'service' | 'mounts'> = {
+  number: 0,
+  oneOff: false,
+  configHash: '',
+  state: 'running',
+  health: 'none',
+  exitCode: null,
+  image: '',
+  imageId: '',
+  workingDir: '',
+  labels: {},
+  networks: [],
+  createdAtMs: Number.MAX_SAFE_INTEGER,
+  ports: [],
+  deafPorts: [],
+  stoppedByHand: false,
+  detail: null,
+};

@@ -1,0 +1,61 @@
+// Finds the removed stacks that must not be pruned, because their data may belong to a new stack that cannot be
+// deployed. Once they are pruned, nothing would keep that stack from starting on empty data.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { OperationContext } from '../context.ts';
+import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
+import { findHandovers, type Handover } from './handover.ts';
+import { listKeptStacks } from './renamed-stacks.ts';
+
+/** Lists each stack of `outgoing` that waits for a successor, whether or not that one can be deployed. */
+export async function findAllHandovers(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  index: ObservedIndex,
+  outgoing: readonly Applied[],
+): Promise<readonly Handover[]> {
+  const blocked = await findBlockedRenames(ctx, evaluations, index, outgoing);
+  const others = outgoing.filter((applied) => !blocked.some(({ predecessor }) => predecessor === applied));
+  return [...blocked, ...findHandovers(listChangedStacks(evaluations), index, others)];
+}
+
+export async function findBlockedRenames(
+  ctx: OperationContext,
+  evaluations: readonly StackEvaluation[],
+  index: ObservedIndex,
+  outgoing: readonly Applied[],
+): Promise<readonly Handover[]> {
+  if (outgoing.length === 0) return [];
+  const unreadable = evaluations
+    .filter((evaluation) => getEvaluatedStack(evaluation) === null && ctx.deps.store.applied(evaluation.name) === null)
+    .map(({ name }) => name);
+  const blocked: Handover[] = [];
+  for (const predecessor of outgoing) {
+    const successor =
+      evaluations.find(
+        (evaluation) => evaluation.kind === 'refused' && listKeptStacks(evaluation.fault).includes(predecessor.stack),
+      )?.name ?? (await findPossibleSuccessor(ctx, predecessor, unreadable, index));
+    if (successor !== undefined) blocked.push({ predecessor, resource: 'data', successor });
+  }
+  return blocked;
+}
+
+/** An invalid stack cannot be compared. It may be a rename unless git once declared it next to the removed stack. */
+async function findPossibleSuccessor(
+  { deps, reader }: OperationContext,
+  { stack, project, revision }: Applied,
+  unreadable: readonly string[],
+  index: ObservedIndex,
+): Promise<string | undefined> {
+  if (unreadable.length === 0 || listProjectContainers(index, project).every(({ mounts }) => mounts.length === 0))
+    return undefined;
+  let candidates = unreadable;
+  const lastSeen = deps.store.conditions(stack).find(({ type }) => type === 'Ready')?.revision;
+  for (const commit of new Set([lastSeen || revision, revision])) {
+    const fleet = (await reader.read(commit).catch(() => null))?.fleet;
+    const isDeclared = (name: string): boolean => Boolean(fleet?.stacks.has(name) || fleet?.broken.has(name));
+    if (isDeclared(stack)) candidates = candidates.filter((name) => !isDeclared(name));
+  }
+  return candidates[0];
+}

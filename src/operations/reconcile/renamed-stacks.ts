@@ -1,0 +1,72 @@
+// Decides whether a renamed stack may replace its former self: it must find its data, and the two must never both run.
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import { asFault, Fault } from '../../core/fault.ts';
+import { findFormerStacks } from '../../core/plan/renames.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { OutgoingStacks } from './port-and-name-conflicts.ts';
+import { type LostData, listLostData } from './renamed-data.ts';
+
+/** Lists the stacks among `removed` that this one is a rename of. A stack that has containers is past that point. */
+export function listFormerNames(
+  { applied, resolved: { desired }, index }: EvaluatedStack,
+  removed: readonly Applied[],
+): readonly Applied[] {
+  if (removed.length === 0 || applied || listProjectContainers(index, desired.project).length > 0) return [];
+  return findFormerStacks(desired, removed);
+}
+
+/** A stack that a request created was never in git, so no commit can have renamed it. */
+const listRemovedFromGit = ({ state }: Dependencies, { undeclared }: OutgoingStacks): readonly Applied[] =>
+  undeclared.filter(({ prune, revision }) => prune || state.archive.syntheticCommits.get(revision) === null);
+
+/** Returns the names of the removed stacks that must keep running because of this error. */
+export const listKeptStacks = ({ code, data: { from } }: Fault): readonly string[] =>
+  code === 'STACK_RENAMED' && Array.isArray(from) ? from : [];
+
+/** Returns STACK_RENAMED if the stack would start without the data of its former name. A check that fails refuses too. */
+export async function checkRenamedData(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  outgoing: OutgoingStacks,
+): Promise<Fault | null> {
+  const { name, snapshot } = evaluated;
+  const formers = listFormerNames(evaluated, listRemovedFromGit(deps, outgoing));
+  // A stack that is restored from an archive brings its own data and secrets.
+  if (formers.length === 0 || deps.source.variant?.(snapshot.revision.commit)) return null;
+  const from = formers.map(({ stack }) => stack);
+  for (const former of formers) {
+    const lost = await listLostData(deps, former, evaluated).catch((error: unknown): readonly LostData[] => [
+      { what: `data that cannot be checked (${asFault(error, 'FILES_FAILED').message})`, remedy: null },
+    ]);
+    if (lost.length === 0) continue;
+    const remedies = lost.flatMap(({ remedy }) => remedy ?? []);
+    const stop = lost.some(({ isInUse }) => isInUse) ? [`run \`docker compose -p ${former.project} stop\``] : [];
+    const cure =
+      remedies.length === lost.length
+        ? `to use the data under the new name: ${[...stop, ...remedies].join('; ')}`
+        : `set \`name: ${former.stack}\` in stack.yaml`;
+    return new Fault(
+      'STACK_RENAMED',
+      `stack ${name} looks like a rename of ${former.stack}, and would start without ${lost.map(({ what }) => what).join(', ')}`,
+      { data: { stack: name, from, cure } },
+    );
+  }
+  return null;
+}
+
+/** Returns STACK_RENAMED if the stack's former self is not pruned in this run, and so would run beside it. */
+export function checkSecondCopy(deps: Dependencies, evaluated: EvaluatedStack, outgoing: OutgoingStacks): Fault | null {
+  const former = listFormerNames(evaluated, listRemovedFromGit(deps, outgoing)).find(
+    ({ stack, project }) =>
+      !outgoing.pruned.some((pruned) => pruned.stack === stack) &&
+      listProjectContainers(evaluated.index, project).some(({ state }) => RUNNING.has(state)),
+  );
+  if (!former || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
+  return new Fault(
+    'STACK_RENAMED',
+    `stack ${evaluated.name} looks like a rename of ${former.stack}, which ${former.prune ? 'is not pruned in this run' : 'has `prune: false`'}, so both would run`,
+    { data: { stack: evaluated.name, cure: `run \`windlass prune ${former.stack}\` first` } },
+  );
+}
