@@ -98,6 +98,8 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     }),
     ...under('reconcile', {
       interval: ['how often to resync all stacks', '5m'],
+      'schedule.cron': 'the times at which to fetch the source and resync all stacks',
+      'schedule.timezone': ['the IANA time zone of the schedule', 'UTC'],
       timeout: ['the time limit of a deploy', '10m'],
       settle: ['how long a stack must stay healthy for a deploy to succeed', '10s'],
       windows: 'the deploy windows of stacks that declare none',
