@@ -19,6 +19,8 @@ export interface ResolveInput {
   readonly files: readonly string[];
   /** A Compose file given on standard input instead of `files` (never written to disk). */
   readonly text?: string;
+  /** Set if `text` is a model that `resolve` returned. */
+  readonly isModel?: boolean;
   /** Override files as JSON text, applied after the others. */
   readonly overrides?: readonly string[];
   readonly profiles: readonly string[];
@@ -75,6 +77,8 @@ export interface RunResult {
 
 export interface ContainerEngine {
   info(signal?: AbortSignal): Promise<EngineInfo>;
+  /** Changes when Compose is upgraded, also while this process runs. It does not contact the engine. */
+  composeVersion(signal?: AbortSignal): Promise<string>;
   /**
    * Lists the engine's containers, networks, volumes and images. Throws ENGINE_UNREACHABLE instead of returning a
    * partial result.
@@ -83,7 +87,8 @@ export interface ContainerEngine {
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;
   /**
-   * Returns the exact output of `docker compose config --format json`. Throws COMPOSE_INVALID with Compose's message.
+   * Returns the output of `docker compose config --format json`, spelled as by Compose 2. Throws COMPOSE_INVALID with
+   * Compose's message.
    */
   resolve(input: ResolveInput): Promise<string>;
 

@@ -30,6 +30,7 @@ import {
 import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
+import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
@@ -177,7 +178,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     const { project, signal } = input;
     const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
     const model = joinSharedNetworks(input.model, project, networks.map(toObservedNetwork));
-    await mutateProject(input, () => compose.up({ ...input, model }));
+    await reportCreated({ client, inspect }, input, () => mutateProject(input, () => compose.up({ ...input, model })));
   }
 
   async function down(project: string, signal: AbortSignal): Promise<void> {
@@ -283,9 +284,10 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
 
   return {
     async info(signal): Promise<EngineInfo> {
-      const [engine, composeVersion] = await awaitAll([identify(signal), compose.version(signal)]);
+      const [engine, { version: composeVersion }] = await awaitAll([identify(signal), compose.identify(signal)]);
       return { id: engine.id, name: engine.name, version: engine.version, apiVersion: engine.api, composeVersion };
     },
+    composeVersion: async (signal) => (await compose.identify(signal)).build,
     observe,
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => compose.resolve(input),

@@ -1,6 +1,7 @@
 // Selects, names and classifies the containers of a project.
+
+import { isSameDefinition } from '../render/desired-digest.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
-import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { DiffInput } from './context.ts';
 import type { ObservedIndex } from './observed-index.ts';
@@ -32,16 +33,6 @@ export function getContainerName(desired: Desired, service: DesiredService, numb
   return service.containerName ?? `${desired.project}-${service.name}-${number}`;
 }
 
-export function hashEquals(service: DesiredService, container: ObservedContainer): boolean {
-  if (service.parents.length > 0) {
-    // Compose's hash includes the parents' container IDs, so use our definition label. The parents are checked
-    // separately.
-    const label = container.labels[LABELS.definition];
-    return service.definition === null ? true : label === service.definition;
-  }
-  return container.configHash === service.hash;
-}
-
 /** Whether a one-shot service, or a sidecar that exits by itself, has completed. The first matching rule decides. */
 export function isFinished(
   context: Pick<DiffInput, 'applied'>,
@@ -52,7 +43,7 @@ export function isFinished(
   if (container.state !== 'exited' || container.exitCode !== 0) return false;
   if (!/^(no|on-failure)/.test(service.resources.restart)) return false;
   if (service.oneShot !== null) return service.oneShot;
-  if (before && before.hash === service.hash && context.applied?.roles[service.name] === 'completed') return true;
+  if (isSameDefinition(before, service) && context.applied?.roles[service.name] === 'completed') return true;
   if (container.stoppedByHand) return false;
   // This may also be a server that a reboot stopped, which the health check reports. Starting it could repeat a job.
   if (service.fields['restart'] === 'no') return true;

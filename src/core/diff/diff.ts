@@ -7,7 +7,6 @@ import { sortParentsFirst } from '../state/start-order.ts';
 import type { Cause, Change, Repair, Situation, StackDiff } from './change.ts';
 import { identifyContainer, listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
-import { isOnlyRehashed } from './fields.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks, listExternalUsers } from './networks.ts';
 import { findObservedImage, type ObservedIndex } from './observed-index.ts';
@@ -143,8 +142,7 @@ function classifyDiff(
 ): Situation {
   if (!applied)
     return containers.length === 0 && changes.length > 0 ? 'install' : changes.length > 0 ? 'update' : 'same';
-  if (applied.desired.digest === desired.digest || isOnlyRehashed(applied.desired, desired))
-    return changes.length > 0 ? 'drift' : 'same';
+  if (applied.desired.digest === desired.digest) return changes.length > 0 ? 'drift' : 'same';
   if (changes.length === 0) return 'same';
   return applied.desired.digestUnscaled === desired.digestUnscaled ? 'scale' : 'update';
 }

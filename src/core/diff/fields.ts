@@ -1,19 +1,6 @@
 // Compares service definitions field by field.
-import type { Desired, DesiredService } from '../state/desired.ts';
+import type { DesiredService } from '../state/desired.ts';
 import type { FieldChange } from './change.ts';
-
-/**
- * A new Compose version or hash recipe can hash the same project differently, which is not a change of the desired
- * state.
- */
-export function isOnlyRehashed(before: Desired, after: Desired): boolean {
-  if (before.composeVersion === after.composeVersion && before.recipe === after.recipe) return false;
-  if (before.services.length !== after.services.length) return false;
-  return after.services.every((service) => {
-    const old = before.services.find((candidate) => candidate.name === service.name);
-    return old !== undefined && old.replicas === service.replicas && diffFields(old, service).length === 0;
-  });
-}
 
 export function diffFields(before: DesiredService, after: DesiredService): FieldChange[] {
   const changes: FieldChange[] = [];

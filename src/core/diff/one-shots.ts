@@ -1,10 +1,11 @@
 // Decides whether a one-shot service has done its work. The applied record is the evidence, because the exited
 // container is disposable: `docker system prune` removes it.
+
+import { isSameDefinition } from '../render/desired-digest.ts';
 import type { Applied, Role } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { ServiceContext } from './context.ts';
-import { diffFields } from './fields.ts';
 import { findImageChange } from './images.ts';
 
 interface States {
@@ -13,22 +14,16 @@ interface States {
 }
 
 /** Returns the service's role at the end of the last deploy, or undefined if its definition has changed since. */
-export function findAppliedRole({ applied, desired }: States, service: DesiredService): Role | undefined {
-  return applied && isUnchanged(applied.desired, desired, service) ? applied.roles[service.name] : undefined;
+export function findAppliedRole({ applied }: States, service: DesiredService): Role | undefined {
+  return applied && isUnchanged(applied.desired, service) ? applied.roles[service.name] : undefined;
 }
 
-function isUnchanged(deployed: Desired, desired: Desired, after: DesiredService): boolean {
+function isUnchanged(deployed: Desired, after: DesiredService): boolean {
   const before = deployed.services.find(({ name }) => name === after.name);
   if (!before) return false;
-  // Another version of Compose may hash the same definition differently.
-  const isRehashed = deployed.composeVersion !== desired.composeVersion || deployed.recipe !== desired.recipe;
   const isMountUnchanged = ({ target, digest, onChange }: DesiredService['mounts'][number]): boolean =>
     onChange.kind === 'ignore' || before.mounts.some((mount) => mount.target === target && mount.digest === digest);
-  return (
-    before.replicas === after.replicas &&
-    (before.hash === after.hash || (isRehashed && diffFields(before, after).length === 0)) &&
-    after.mounts.every(isMountUnchanged)
-  );
+  return before.replicas === after.replicas && isSameDefinition(before, after) && after.mounts.every(isMountUnchanged);
 }
 
 /** Whether the service ran to completion with its current definition. `containers` are those of the service. */

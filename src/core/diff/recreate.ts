@@ -2,9 +2,10 @@
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, FieldChange } from './change.ts';
-import { hashEquals, isFinished } from './containers.ts';
+import { isFinished } from './containers.ts';
 import type { ServiceContext } from './context.ts';
-import { diffFields, isOnlyRehashed } from './fields.ts';
+import { getExpectedResources, matchesDefinition } from './expected.ts';
+import { diffFields } from './fields.ts';
 import { findImageChange } from './images.ts';
 import { findChangedMounts, findEditedMounts } from './mounts.ts';
 import { hasLostParent, isExternalReplaced } from './namespaces.ts';
@@ -16,25 +17,17 @@ export function findRecreateReason(
   container: ObservedContainer,
   before: DesiredService | undefined,
 ): { cause: Cause; detail?: string; fields?: readonly FieldChange[] } | null {
-  const { applied, desired, index, network: networkDiff, recreated, edited } = context;
-  if (!hashEquals(service, container)) {
+  const { index, network: networkDiff, recreated, edited } = context;
+  if (!matchesDefinition(context, service, container)) {
     const fields = before ? diffFields(before, service) : [];
-    // If only the hash recipe or Compose version changed, a container that matches the applied hash is still current.
-    const isRehashed =
-      applied !== null &&
-      before !== undefined &&
-      container.configHash === before.hash &&
-      isOnlyRehashed(applied.desired, desired);
-    if (!isRehashed) {
-      if (before?.build && service.build && before.build.digest !== service.build.digest)
-        return { cause: 'build-changed', detail: service.build.context, fields };
-      const files = findChangedMounts(before, service);
-      if (before && fields.length === 0 && files.length > 0)
-        return { cause: 'content-changed', detail: files.join(', ') };
-      if (before && fields.length > 0)
-        return { cause: 'definition-changed', detail: files.length > 0 ? `and ${files.join(', ')}` : '', fields };
-      return { cause: 'definition-foreign' };
-    }
+    if (before?.build && service.build && before.build.digest !== service.build.digest)
+      return { cause: 'build-changed', detail: service.build.context, fields };
+    const files = findChangedMounts(before, service);
+    if (before && fields.length === 0 && files.length > 0)
+      return { cause: 'content-changed', detail: files.join(', ') };
+    if (before && fields.length > 0)
+      return { cause: 'definition-changed', detail: files.length > 0 ? `and ${files.join(', ')}` : '', fields };
+    return { cause: 'definition-foreign' };
   }
   const touched = findEditedMounts(service, edited);
   if (touched.length > 0) return { cause: 'file-edited', detail: touched.map((mount) => mount.target).join(', ') };
@@ -64,7 +57,7 @@ export function findRecreateReason(
   if (volume) return { cause: 'volume-missing', detail: volume };
   const detail = container.detail;
   if (detail) {
-    const unlimited = findUnremovableLimit(service.resources, detail.resources);
+    const unlimited = findUnremovableLimit(getExpectedResources(context, service, container), detail.resources);
     if (unlimited) return { cause: 'resources-changed', detail: unlimited };
   }
   return null;

@@ -1,8 +1,11 @@
 // Finds the repairs that keep a container: start, restart, signal, rename, reconnect and update.
+
+import { isSameDefinition } from '../render/desired-digest.ts';
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { getContainerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
 import type { AddChange, ServiceContext } from './context.ts';
+import { getExpectedResources } from './expected.ts';
 import { triggersReload } from './mounts.ts';
 import { findExternalContainer, findLostNamespace } from './namespaces.ts';
 
@@ -60,7 +63,7 @@ export function repairContainer(
           aliases: network.aliases,
         });
     }
-    const differing = diffResources(service.resources, detail.resources);
+    const differing = diffResources(getExpectedResources(context, service, container), detail.resources);
     if (differing.length > 0) add('update', 'resources-changed', { ...subject, detail: differing.join(', ') });
   }
   // A container that the engine is restarting rejoins the namespace by itself.
@@ -82,7 +85,7 @@ export function repairContainer(
   else if (container.deafPorts.length > 0)
     add('restart', 'port-deaf', { ...subject, detail: container.deafPorts.join(', ') });
   else if (lost !== undefined) add('restart', 'namespace-lost', { ...subject, detail: lost });
-  else if (before && before.hash === service.hash) {
+  else if (before && isSameDefinition(before, service)) {
     const known = context.reloaded?.[service.name] ?? before.mounts;
     const changed = service.mounts.filter(
       (mount) =>

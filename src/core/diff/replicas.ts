@@ -1,13 +1,14 @@
 // Chooses which containers of a service are its replicas.
 import type { DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import { getContainerName, hashEquals, RUNNING } from './containers.ts';
+import { getContainerName, RUNNING } from './containers.ts';
 import type { ServiceContext } from './context.ts';
+import { matchesDefinition } from './expected.ts';
 
 export function chooseReplicas(context: ServiceContext, service: DesiredService, known: readonly ObservedContainer[]) {
   const score = (container: ObservedContainer): number =>
     (RUNNING.has(container.state) ? 4 : 0) +
-    (hashEquals(service, container) ? 2 : 0) +
+    (matchesDefinition(context, service, container) ? 2 : 0) +
     (container.name === getContainerName(context.desired, service, container.number) ? 1 : 0);
   const byNumber = new Map<number, ObservedContainer>();
   const leftovers: ObservedContainer[] = [];

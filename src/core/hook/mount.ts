@@ -51,6 +51,4 @@ export function parseMountOptions(text: string): MountOptions {
   };
 }
 
-/** In its output, Compose 2 omits `create_host_path` when it is false, and later versions when it is true. */
-export const createsHostPath = ({ bind }: MountOptions, composeVersion: string): boolean =>
-  bind !== undefined && (bind.create_host_path ?? Number(/\d+/.exec(composeVersion)?.[0]) > 2);
+export const createsHostPath = ({ bind }: MountOptions): boolean => bind?.create_host_path ?? false;

@@ -14,12 +14,12 @@ import {
 
 const CREATE_HOST_PATH = 'create_host_path';
 
-/** Compose 2 omits `create_host_path` when it is false, and later versions when it is true. */
-export const isAfterCompose2 = (composeVersion: string): boolean => Number(/\d+/.exec(composeVersion)?.[0]) > 2;
+/** Compose 2 omits `create_host_path` when it is false, and Compose 5 when it is true. */
+export type ComposeDialect = 'compose2' | 'compose5';
 
 /** Converts the output of `docker compose config --format json` to the spelling of Compose 2. */
-export function toCanonicalModel(output: string, composeVersion: string): string {
-  if (!isAfterCompose2(composeVersion)) return output;
+export function toCanonicalModel(output: string, dialect: ComposeDialect): string {
+  if (dialect === 'compose2') return output;
   return stringifyRawJson(
     mapServices(parseRawJson(output), (service) =>
       // The labels of these files are already in `labels`.
@@ -31,7 +31,7 @@ export function toCanonicalModel(output: string, composeVersion: string): string
   );
 }
 
-/** Converts a canonical model to the spelling of the versions after Compose 2. */
+/** Converts a canonical model to the spelling of Compose 5. */
 export const toLaterDialect = (model: RawValue): RawValue =>
   mapServices(model, (service) => mapBinds(service, (bind) => swapCreateHostPath(bind, false)));
 

@@ -5,17 +5,21 @@ import type { ObservedNetwork } from '../state/observed.ts';
 /**
  * Marks such networks as external. Otherwise Compose refuses a network that the other project declares under another key,
  * and recreates one whose options differ. Service hashes do not cover network definitions, so no container changes.
+ * The same protects a network of this project whose hash differs only because Compose was upgraded.
  */
 export function joinSharedNetworks(
   model: Model,
   project: string,
-  existing: readonly Pick<ObservedNetwork, 'name' | 'project'>[],
+  existing: readonly Pick<ObservedNetwork, 'name' | 'project' | 'configHash'>[],
 ): Model {
   const parsed = JSON.parse(model.text) as { networks?: Record<string, { name?: string; external?: boolean } | null> };
   const shared = Object.entries(parsed.networks ?? {}).flatMap(([key, definition]) => {
     const owners = existing.filter(({ name }) => name === definition?.name).map((network) => network.project);
     const isShared = !definition?.external && !owners.includes(project) && owners.some((owner) => owner !== '');
-    return isShared ? [[key, { name: definition?.name, external: true }]] : [];
+    const isCurrent = existing.some(
+      ({ name, configHash }) => name === definition?.name && configHash === model.formerNetworkHashes?.[name],
+    );
+    return isShared || isCurrent ? [[key, { name: definition?.name, external: true }]] : [];
   });
   if (shared.length === 0) return model;
   const networks = { ...parsed.networks, ...Object.fromEntries(shared) };

@@ -37,8 +37,7 @@ export async function listWritablePaths(
   };
   const addService = ({ volumes }: ComposeService, user: NumericUser | null): void => {
     for (const mount of volumes ?? [])
-      if (mount.type === 'bind' && !mount.read_only)
-        add(mount.source, user, createsHostPath(mount, resolved.desired.composeVersion));
+      if (mount.type === 'bind' && !mount.read_only) add(mount.source, user, createsHostPath(mount));
   };
   for (const { source, readOnly } of listStackMounts(subject).flat()) if (!readOnly) add(source, null, false);
 

@@ -209,6 +209,7 @@ export class StackEvaluator {
       desired,
       index,
       applied,
+      created: state.stack.createdContainers.get(stack.name) ?? undefined,
       adopt: stack.adopt,
       attempted: attempt !== null,
       isReverting: hasPartialDeploy(attempt, desired.digest),

@@ -15,7 +15,7 @@ import { Resolution, type ResolveRequest } from './resolution.ts';
 import { fingerprintSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
-const RESOLVE_VERSION = 8;
+const RESOLVE_VERSION = 9;
 const MAX_MODELS = 16;
 
 export interface ResolveResult extends ResolveMetadata {
@@ -48,6 +48,7 @@ export class ResolveCache {
     return salt;
   }
 
+  /** Pass an empty version for a digest that survives an upgrade of Compose. */
   digestInput(request: ResolveRequest, composeVersion: string): string {
     const { stack, snapshot, variant } = request;
     const { settings, hostFiles } = this.#deps;

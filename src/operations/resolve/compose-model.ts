@@ -7,6 +7,7 @@ import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
+import type { ResolveInput } from '../../ports/container-engine.ts';
 import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
@@ -46,7 +47,7 @@ async function runCompose(
 ): Promise<string> {
   const { deps, stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
-  let input = {
+  let input: ResolveInput & Required<Pick<ResolveInput, 'overrides'>> = {
     project: context.project,
     directory: scratch.project,
     files: layout.kind === 'compose' ? layout.files.map((file) => join(scratch.tree, file)) : [],
@@ -66,7 +67,7 @@ async function runCompose(
     : withoutPorts(output, variant);
   if (stripped !== null) {
     const ports = buildPortsOverride(output, variant);
-    input = { ...input, files: [], text: stripped, overrides: ports === null ? [] : [ports] };
+    input = { ...input, files: [], text: stripped, isModel: true, overrides: ports === null ? [] : [ports] };
     output = await deps.engine.resolve(input);
   }
 

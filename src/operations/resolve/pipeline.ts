@@ -3,6 +3,8 @@
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
+import { carryDigests } from '../../core/render/carry-digests.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
 import { buildDesired } from '../../core/render/desired.ts';
 import { extractEnvironment } from '../../core/render/label-override.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
@@ -26,6 +28,7 @@ type Variables = Readonly<Record<string, string>>;
 export async function runPipeline(
   resolution: Resolution,
   identity: Pick<ProjectContext, 'inputDigest' | 'composeVersion' | 'salt'>,
+  versionlessInputDigest: string,
 ): Promise<{ result: ResolveResult; model: Model }> {
   const { deps, stack, snapshot, variant, treeDir } = resolution;
   await requireOverlay(deps);
@@ -70,10 +73,19 @@ export async function runPipeline(
     { ...context, environment: openVariables(context.environment), secretValues: opened },
     text,
   );
-  const desired = {
-    ...maskFields(unmasked, [...resolution.maskedValues], identity.salt),
-    ...resolution.desiredFields,
-  };
+  const fingerprints = Object.fromEntries(resolution.fingerprints);
+  const versionlessDigest = digestParts(
+    versionlessInputDigest,
+    JSON.stringify([[...resolution.fingerprints].sort(), Object.entries(marks).sort(), resolution.desiredFields]),
+  );
+  const desired = carryDigests(
+    {
+      ...maskFields(unmasked, [...resolution.maskedValues], identity.salt),
+      ...resolution.desiredFields,
+      versionlessDigest,
+    },
+    [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)].flatMap((before) => before ?? []),
+  );
   // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
   const supplied = Object.entries(injected).flatMap(([name, value]) =>
     value === '' ? [] : [[name, String(value).replaceAll('$$', '$')]],
@@ -88,7 +100,7 @@ export async function runPipeline(
       planDigest: mintsSecrets ? digestPlan(context, closed, secrets, marks) : desired.digest,
       secrets,
       marks,
-      fingerprints: Object.fromEntries(resolution.fingerprints),
+      fingerprints,
       hostFiles: [...resolution.hostFiles.values()],
       diagnostics: resolution.diagnostics,
     },

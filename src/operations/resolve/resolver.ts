@@ -5,6 +5,7 @@ import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { recordCreated } from '../runtime/created-records.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
 import { assertLocalCompose } from './declaration.ts';
@@ -48,17 +49,16 @@ export class Resolver {
     { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
   ): Promise<Resolved> {
     assertLocalCompose(stack);
-    this.#composeVersion ||= (await this.#deps.engine.info()).composeVersion;
+    this.#composeVersion ||= await this.#deps.engine.composeVersion(signal);
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
-    const inputDigest = this.#cache.digestInput(request, this.#composeVersion);
     const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {
-      const outcome = await this.#run({ ...request, ...changes }, inputDigest);
+      const outcome = await this.#run({ ...request, ...changes });
       const errors = outcome.result.diagnostics.filter(({ severity }) => severity === 'error');
       if (errors.length > 0 && !allowBlocked) throw new InvalidStack(errors);
       return outcome;
     };
-    const cached = await this.#cache.get(request, inputDigest);
+    const cached = await this.#cache.get(request, this.#cache.digestInput(request, this.#composeVersion));
     const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
     this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
     const loadModel = async (signal?: AbortSignal): Promise<Model> => {
@@ -70,6 +70,7 @@ export class Resolver {
         throw new Fault('PLAN_STALE', `a host file of stack ${stack.name} changed after the stack was planned`);
       return fresh.model;
     };
+    const { state } = this.#deps;
     const { desired, unminted, planDigest, secrets, hostFiles, diagnostics } = result;
     return {
       desired: { ...desired, revision: snapshot.revision.commit },
@@ -84,7 +85,13 @@ export class Resolver {
             'VAULT_SECRET_MISSING',
             `stack ${stack.name} has secrets that are not generated until it is deployed: ${unminted.map(({ key }) => key).join(', ')}`,
           );
-        return loadModel(signal);
+        return {
+          ...(await loadModel(signal)),
+          formerNetworkHashes: Object.fromEntries(
+            desired.networks.flatMap(({ name, formerHash }) => (formerHash ? [[name, formerHash]] : [])),
+          ),
+          recordCreated: (containers) => recordCreated(state, desired, containers),
+        };
       },
       modelText: async (signal) => (await loadModel(signal)).text,
     };
@@ -97,13 +104,17 @@ export class Resolver {
     return { ...variant, ...(generation === null ? {} : { generation }) };
   }
 
-  async #run(request: ResolveRequest, inputDigest: string): Promise<{ result: ResolveResult; model: Model }> {
+  async #run(request: ResolveRequest): Promise<{ result: ResolveResult; model: Model }> {
     while (this.#running >= MAX_PARALLEL_RESOLVES) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     const resolution = new Resolution(this.#deps, request);
     this.#running++;
     try {
-      const identity = { inputDigest, composeVersion: this.#composeVersion, salt: this.#cache.salt() };
-      const outcome = await runPipeline(resolution, identity);
+      // Compose may have been upgraded under this process. Cached results stay valid, but a new one names its version.
+      const composeVersion = await this.#deps.engine.composeVersion(request.signal);
+      this.#composeVersion = composeVersion;
+      const inputDigest = this.#cache.digestInput(request, composeVersion);
+      const identity = { inputDigest, composeVersion, salt: this.#cache.salt() };
+      const outcome = await runPipeline(resolution, identity, this.#cache.digestInput(request, ''));
       this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {

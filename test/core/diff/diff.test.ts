@@ -443,17 +443,6 @@ describe('the situation', () => {
   it('is same when nothing differs', () => expect(diff().situation).toBe('same'));
 });
 
-describe('another Compose version', () => {
-  it('deploys nothing if only the hash differs', () => {
-    const after = desired([service({ hash: 'other' })], { composeVersion: '2.41.0' });
-    expect(diff({ desired: after })).toMatchObject({ changes: [], situation: 'same' });
-  });
-  it('still sees a definition that changed meanwhile', () => {
-    const after = desired([service({ hash: 'other', fields: { image: 'site:2' } })], { composeVersion: '2.41.0' });
-    expect(summarize({ desired: after })).toEqual(['recreate web: definition-changed']);
-  });
-});
-
 describe('formatChange', () => {
   it('shows the old and new value of each changed key, and masks secrets', () => {
     const before = desired([service({ fields: { image: 'site:1', 'environment.DB_PASSWORD': '~aa' } })]);

@@ -172,6 +172,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
 
     buildxVersion: async () => '0.29.1',
 
+    composeVersion: async () => world.composeVersion,
+
     observe: (options) =>
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);
@@ -262,14 +264,27 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         (createOnly) =>
           memory.runOwnOperation(input.project, async () => {
             memory.invalidateProject(input.project);
+            const existing = new Set(engine.containers.keys());
             try {
               const networks = [...engine.networks.values()].map(({ name, labels }) => ({
                 name,
                 project: labels[composeLabel.project] ?? '',
+                configHash: labels[composeLabel.configHash] ?? '',
               }));
               const model = joinSharedNetworks(input.model, input.project, networks);
               if (input.services.length > 0) await simulateUp(engine, clock, { ...input, model }, createOnly);
             } finally {
+              if (!createOnly)
+                input.model.recordCreated?.(
+                  [...engine.containers.values()]
+                    .filter(({ spec }) => spec.labels[composeLabel.project] === input.project)
+                    .map((container) => ({
+                      service: container.spec.labels[composeLabel.service] ?? '',
+                      configHash: container.spec.labels[composeLabel.configHash] ?? '',
+                      isNew: !existing.has(container.id),
+                      resources: engine.detail(container).resources,
+                    })),
+                );
               memory.invalidateProject(input.project);
             }
           }),

@@ -63,7 +63,7 @@ export class SimWorld {
   readonly clock: Clock;
   readonly calls: SimCall[] = [];
   readonly readFile: (path: string) => string | null;
-  readonly composeVersion: string;
+  composeVersion: string;
   /** The IDs of the images that can be pulled, by reference. */
   readonly registry = new Map<string, string>();
   /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */

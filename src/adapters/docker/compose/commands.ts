@@ -4,11 +4,14 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
+import { toCanonicalModel } from '../../../core/render/compose-dialect.ts';
+import { toComposeInput } from '../../../core/render/compose-input.ts';
 import type { ResolveInput, UpInput } from '../../../ports/container-engine.ts';
 import { ProcessError } from '../../process/process-error.ts';
 import type { Run, RunOutput } from '../../process/run.ts';
 import { toAbortFault } from '../api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { readConfigJson } from './config-json.ts';
 import { withCredentialRelay } from './credential-relay.ts';
 import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
 import {
@@ -20,6 +23,7 @@ import {
   toComposeFault,
 } from './output.ts';
 import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
+import { createComposeIdentifier, type InstalledCompose } from './version.ts';
 
 export interface ComposeLimits {
   readonly resolveMs: number;
@@ -30,7 +34,7 @@ export interface ComposeLimits {
 }
 
 export interface Compose {
-  version(signal?: AbortSignal): Promise<string>;
+  identify(signal?: AbortSignal): Promise<InstalledCompose>;
   resolve(input: ResolveInput): Promise<string>;
   up(input: UpInput): Promise<void>;
   stop(input: Omit<UpInput, 'forceRecreate' | 'noStart'>): Promise<void>;
@@ -52,18 +56,11 @@ export function openCompose(options: {
   readonly limits: ComposeLimits;
 }): Compose {
   const { run, environment, limits } = options;
-  let cachedProgram: Promise<ComposeProgram> | null = null;
-
-  // A failed search is not cached, because Compose may be installed later.
-  async function getProgram(): Promise<ComposeProgram> {
-    cachedProgram ??= findComposeProgram(environment);
-    try {
-      return await cachedProgram;
-    } catch (error) {
-      cachedProgram = null;
-      throw error;
-    }
-  }
+  // Compose may be installed or upgraded while the controller runs, and the search is cheap.
+  const getProgram = (): Promise<ComposeProgram> => findComposeProgram(environment);
+  const identify = createComposeIdentifier({ getProgram, readVersion, readConfig });
+  const toInput = async (model: string, signal: AbortSignal | undefined): Promise<string> =>
+    toComposeInput(model, (await identify(signal)).dialect);
 
   /** Builds the global arguments of a command that reads the resolved model from standard input. */
   const buildModelArguments = (
@@ -81,10 +78,14 @@ export function openCompose(options: {
     '--progress',
     progress,
   ];
-  const buildModelOptions = ({ projectDir, model, signal }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
+  const buildModelOptions = async ({
+    projectDir,
+    model,
+    signal,
+  }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
     cwd: projectDir,
     env: buildEnvironment(model.environment),
-    stdin: model.text,
+    stdin: await toInput(model.text, signal),
     signal,
     failure: 'COMPOSE_FAILED' as const,
   });
@@ -143,7 +144,6 @@ export function openCompose(options: {
       switch (error.kind) {
         case 'missing':
         case 'refused':
-          cachedProgram = null;
           throw new Fault('COMPOSE_MISSING', `cannot start Docker Compose: ${error.message}`, { cause: error });
         case 'deadline':
           throw new Fault('ENGINE_TIMEOUT', 'Docker Compose timed out and was stopped', {
@@ -156,24 +156,29 @@ export function openCompose(options: {
     }
   }
 
+  async function query(args: readonly string[], stdin: string, signal: AbortSignal | undefined): Promise<string> {
+    const failure = 'COMPOSE_MISSING';
+    const output = await runCompose({ args, cwd: '/', stdin, deadlineMs: limits.resolveMs, signal, failure });
+    if (output.exitCode !== 0 || output.stdout.trim() === '') throw toComposeFault(output, failure);
+    return output.stdout;
+  }
+
+  async function readVersion(signal?: AbortSignal): Promise<string> {
+    const version = (await query(['version', '--short'], '', signal)).trim().replace(/^v/, '');
+    if (version.localeCompare(MIN_COMPOSE_VERSION, 'en', { numeric: true }) < 0)
+      throw new Fault(
+        'COMPOSE_MISSING',
+        `Docker Compose ${version} is too old: drift detection requires ${MIN_COMPOSE_VERSION} or newer`,
+      );
+    return version;
+  }
+
+  function readConfig(text: string, signal?: AbortSignal): Promise<string> {
+    return query(['-p', 'windlass', '-f', '-', 'config', '--format', 'json'], text, signal);
+  }
+
   return {
-    async version(signal) {
-      const output = await runCompose({
-        args: ['version', '--short'],
-        cwd: '/',
-        deadlineMs: limits.resolveMs,
-        signal,
-        failure: 'COMPOSE_MISSING',
-      });
-      const version = output.stdout.trim().replace(/^v/, '');
-      if (output.exitCode !== 0 || version === '') throw toComposeFault(output, 'COMPOSE_MISSING');
-      if (version.localeCompare(MIN_COMPOSE_VERSION, 'en', { numeric: true }) < 0)
-        throw new Fault(
-          'COMPOSE_MISSING',
-          `Docker Compose ${version} is too old: drift detection requires ${MIN_COMPOSE_VERSION} or newer`,
-        );
-      return version;
-    },
+    identify,
 
     async resolve(input) {
       const folder = await mkdtemp(join(tmpdir(), 'windlass-resolve-'));
@@ -187,40 +192,46 @@ export function openCompose(options: {
           files.push(path);
         }
         const envFiles = await listEnvFiles(input, folder);
+        const { dialect } = await identify(input.signal);
+        const stdin = input.isModel && input.text !== undefined ? toComposeInput(input.text, dialect) : input.text;
+        const lastOverride = join(folder, 'override.yaml');
         const config = (without: readonly string[]): Promise<RunOutput> =>
-          runCompose({
-            without,
-            args: [
-              '-p',
-              input.project,
-              '--project-directory',
-              input.directory,
-              ...files.flatMap((file) => ['-f', file]),
-              ...envFiles.flatMap((file) => ['--env-file', file]),
-              ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
-              'config',
-              '--format',
-              'json',
-            ],
-            cwd: input.directory,
-            // Set PWD as a shell would, because mounts are often written as `$PWD/conf`.
-            env: { PWD: input.directory, ...buildEnvironment(input.environment) },
-            ...(input.text === undefined ? {} : { stdin: input.text }),
-            deadlineMs: limits.resolveMs,
-            signal: input.signal,
-            failure: 'COMPOSE_INVALID',
+          readConfigJson(async (format, override) => {
+            if (override) await writeFile(lastOverride, override, { mode: 0o600 });
+            return runCompose({
+              without,
+              args: [
+                '-p',
+                input.project,
+                '--project-directory',
+                input.directory,
+                ...[...files, ...(override ? [lastOverride] : [])].flatMap((file) => ['-f', file]),
+                ...envFiles.flatMap((file) => ['--env-file', file]),
+                ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
+                'config',
+                '--format',
+                format,
+              ],
+              cwd: input.directory,
+              // Set PWD as a shell would, because mounts are often written as `$PWD/conf`.
+              env: { PWD: input.directory, ...buildEnvironment(input.environment) },
+              ...(stdin === undefined ? {} : { stdin }),
+              deadlineMs: limits.resolveMs,
+              signal: input.signal,
+              failure: 'COMPOSE_INVALID',
+            });
           });
         let output = await config(ENGINE_VARIABLES);
         // `up` fills in a variable that a service only passes through, so the model must too. DOCKER_HOST defaults to the engine.
         const { stdout, stderr } = output;
         const unneeded = ENGINE_VARIABLES.filter(
           (name) =>
-            !stdout.includes(`"${name}": null`) &&
+            !new RegExp(`"${name}": ?null`).test(stdout) &&
             !(name === 'DOCKER_HOST' && findUnsetVariables(stderr).includes(name)),
         );
         if (unneeded.length < ENGINE_VARIABLES.length) output = await config(unneeded);
         for (const name of findUnsetVariables(output.stderr)) input.onUnset?.(name);
-        if (output.exitCode === 0) return output.stdout;
+        if (output.exitCode === 0) return toCanonicalModel(output.stdout, dialect);
         throw toComposeFault(output, 'COMPOSE_INVALID', (line) => stripDirectories(line, folder, input.directory));
       } finally {
         await rm(folder, { recursive: true, force: true });
@@ -230,7 +241,7 @@ export function openCompose(options: {
     async up(input) {
       if (input.services.length === 0) return;
       const output = await runCompose({
-        ...buildModelOptions(input),
+        ...(await buildModelOptions(input)),
         args: [
           ...buildModelArguments(input),
           'up',
@@ -268,7 +279,7 @@ export function openCompose(options: {
     async stop(input) {
       if (input.services.length === 0) return;
       const output = await runCompose({
-        ...buildModelOptions(input),
+        ...(await buildModelOptions(input)),
         args: [...buildModelArguments(input), 'stop', '--', ...input.services],
         deadlineMs: limits.upMs,
       });
@@ -278,6 +289,7 @@ export function openCompose(options: {
     async build(input) {
       if (input.services.length === 0) return;
       const { hasBuildx } = await getProgram();
+      const stdin = await toInput(input.model.text, input.signal);
       // Without buildx, only the engine's classic builder is available.
       const env: Record<string, string> = {
         ...buildEnvironment(input.model.environment),
@@ -294,7 +306,7 @@ export function openCompose(options: {
           args: [...buildModelArguments(input, 'plain'), 'build', '--', ...input.services],
           cwd: input.projectDir,
           env: folder === null ? env : { ...env, PATH: `${folder}${delimiter}${env['PATH']}` },
-          stdin: input.model.text,
+          stdin,
           deadlineMs: limits.buildMs,
           signal: input.signal,
           failure: 'BUILD_FAILED',

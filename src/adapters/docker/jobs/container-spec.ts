@@ -165,7 +165,7 @@ function collectMountsAndFiles(
           kind: 'bind',
           source: String(volume.source),
           key: null,
-          createsHostPath: createsHostPath(volume, input.desired.composeVersion),
+          createsHostPath: createsHostPath(volume),
         };
       case 'volume': {
         if (!volume.source) return { ...common, kind: 'volume', source: '', key: null, createsHostPath: false };

@@ -11,9 +11,12 @@ let calls: RunInput[];
 let result: Partial<RunOutput> | Error;
 let onCall: (input: RunInput) => void;
 let compose: Compose;
+let isVersionTest: boolean;
 
 const limits = { resolveMs: 1, upMs: 2, buildMs: 3, modelBytes: 4 };
 const run = (async (input: RunInput) => {
+  // Every command first identifies Compose. The tests of the version set a result that answers this themselves.
+  if (input.args.includes('version') && !isVersionTest) return { exitCode: 0, stdout: '2.40.3', stderr: '' };
   calls.push(input);
   onCall(input);
   if (result instanceof Error) throw result;
@@ -40,6 +43,7 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'windlass-plugin-'));
   install('docker-compose', 'docker-buildx');
   calls = [];
+  isVersionTest = false;
   result = {};
   onCall = () => {};
   compose = open();
@@ -51,7 +55,7 @@ const up = (extra: object = {}) =>
   compose.up({
     project: 'p',
     projectDir: '/srv/p',
-    model: { text: 'MODEL' },
+    model: { text: '{"name":"model"}' },
     services: ['a', 'b'],
     forceRecreate: false,
     signal,
@@ -73,7 +77,7 @@ describe('how Compose is called', () => {
     expect(calls[0]).toMatchObject({
       program: join(folder, 'cli-plugins', 'docker-compose'),
       cwd: '/srv/p',
-      input: 'MODEL',
+      input: '{"name":"model"}',
       deadlineMs: 2,
     });
     expect(calls[0]?.env).toEqual({
@@ -98,7 +102,7 @@ describe('how Compose is called', () => {
 
   test('an empty service list runs nothing, because Compose would select all services', async () => {
     await up({ services: [] });
-    await compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '' }, services: [], signal });
+    await compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '{}' }, services: [], signal });
     expect(calls).toEqual([]);
   });
 
@@ -145,7 +149,7 @@ describe('how Compose is called', () => {
 
   test('BuildKit stays enabled when buildx is installed', async () => {
     const build = () =>
-      compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '' }, services: ['a'], signal });
+      compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '{}' }, services: ['a'], signal });
     await build();
     expect(calls[0]?.env['DOCKER_BUILDKIT']).toBeUndefined();
   });
@@ -157,8 +161,9 @@ describe('how Compose is called', () => {
     writeFileSync(join(folder, 'bin', 'docker'), '');
     chmodSync(join(folder, 'bin', 'docker'), 0o755);
     compose = open({ PATH: join(folder, 'bin') });
+    isVersionTest = true;
     result = { stdout: 'v2.40.3\n' };
-    expect(await compose.version()).toBe('2.40.3');
+    expect((await compose.identify()).version).toBe('2.40.3');
     if (calls[0]?.program === join(folder, 'bin', 'docker')) expect(calls[0].args[0]).toBe('compose');
     else expect(calls[0]?.program).toMatch(/cli-plugins\/docker-compose$/);
   });
@@ -229,7 +234,7 @@ describe('Compose output', () => {
         '#6 ERROR: process did not complete\n------\nfailed to solve: process "x" did not complete successfully: exit code: 3\n',
     };
     await expect(
-      compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '' }, services: ['a'], signal }),
+      compose.build({ project: 'p', projectDir: '/srv/p', model: { text: '{}' }, services: ['a'], signal }),
     ).rejects.toMatchObject({
       code: 'BUILD_FAILED',
       message: 'failed to solve: process "x" did not complete successfully: exit code: 3',
@@ -261,6 +266,27 @@ test.each([
   ['5.5.1', true],
   ['dev', true],
 ])('Compose %s is supported: %s', async (version, isSupported) => {
+  isVersionTest = true;
   result = { stdout: `${version}\n` };
-  expect(await compose.version().catch(String)).toEqual(isSupported ? version : expect.stringContaining('too old'));
+  expect(await compose.identify().then((found) => found.version, String)).toEqual(
+    isSupported ? version : expect.stringContaining('too old'),
+  );
+});
+
+test('a build without a version number is identified by its output, and again once it is replaced', async () => {
+  isVersionTest = true;
+  let config = '{"bind": {"create_host_path": true}}';
+  onCall = ({ args }) => {
+    result = { stdout: args.includes('version') ? 'dev' : config };
+  };
+  const first = await compose.identify();
+  expect(first).toMatchObject({ version: 'dev', dialect: 'compose2' });
+  await compose.identify();
+  expect(calls).toHaveLength(2);
+
+  config = '{"bind": {}}';
+  writeFileSync(join(folder, 'cli-plugins', 'docker-compose'), 'newer');
+  const second = await compose.identify();
+  expect(second.dialect).toBe('compose5');
+  expect(second.build).not.toBe(first.build);
 });

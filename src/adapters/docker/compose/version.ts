@@ -1,0 +1,43 @@
+// Identifies the installed Docker Compose, again whenever its program is replaced, as by a package upgrade.
+import { stat } from 'node:fs/promises';
+import type { ComposeDialect } from '../../../core/render/compose-dialect.ts';
+import type { ComposeProgram } from './find-compose.ts';
+
+export interface InstalledCompose {
+  /** As Compose prints it. Some packages, such as conda-forge's, print `dev`. */
+  readonly version: string;
+  /** The version, extended for a build without a number so that an upgrade changes it. */
+  readonly build: string;
+  readonly dialect: ComposeDialect;
+}
+
+export interface ComposeQueries {
+  getProgram(): Promise<ComposeProgram>;
+  readVersion(signal?: AbortSignal): Promise<string>;
+  /** Returns the JSON output of `docker compose config` for a Compose file. */
+  readConfig(text: string, signal?: AbortSignal): Promise<string>;
+}
+
+const DIALECT_PROBE = 'services: { probe: { image: probe, volumes: ["/probe:/probe"] } }';
+
+export function createComposeIdentifier(queries: ComposeQueries): (signal?: AbortSignal) => Promise<InstalledCompose> {
+  let cached: { readonly fingerprint: string; readonly compose: InstalledCompose } | null = null;
+  return async (signal) => {
+    const { program, prefixArgs } = await queries.getProgram();
+    // The plugin's file is unknown if the Docker CLI starts it. Compose is then asked each time.
+    const file = prefixArgs.length === 0 ? await stat(program).catch(() => null) : null;
+    const fingerprint = file && JSON.stringify([program, file.dev, file.ino, file.size, file.ctimeMs]);
+    if (cached && cached.fingerprint === fingerprint) return cached.compose;
+    const compose = await identify(queries, file?.size ?? 0, signal);
+    cached = fingerprint === null ? null : { fingerprint, compose };
+    return compose;
+  };
+}
+
+async function identify(queries: ComposeQueries, sizeBytes: number, signal?: AbortSignal): Promise<InstalledCompose> {
+  const version = await queries.readVersion(signal);
+  const major = /^(\d+)\./.exec(version)?.[1];
+  if (major !== undefined) return { version, build: version, dialect: Number(major) > 2 ? 'compose5' : 'compose2' };
+  const isCompose2 = (await queries.readConfig(DIALECT_PROBE, signal)).includes('create_host_path');
+  return { version, build: `${version}+${sizeBytes}`, dialect: isCompose2 ? 'compose2' : 'compose5' };
+}
