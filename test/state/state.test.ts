@@ -11,6 +11,7 @@ const KEYS = {
     previous: 'previous/',
     rollbacks: 'refused/',
     healTimes: 'heals/',
+    createdContainers: 'created/',
     resolveMetadata: 'secrets/',
     editedFiles: 'edited/',
     preexistingFiles: 'found/',
