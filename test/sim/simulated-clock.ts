@@ -80,14 +80,20 @@ export class SimulatedClock implements Clock {
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms;
     await drainEventLoop();
-    for (let next = this.#next(); next !== undefined && next.atMs <= untilMs; next = this.#next()) {
-      const due = next;
-      this.#sleepers = this.#sleepers.filter((other) => other.order !== due.order);
-      this.#nowMs = Math.max(this.#nowMs, due.atMs);
-      due.wake();
-      await drainEventLoop();
+    while (this.wakeNext(untilMs)) await drainEventLoop();
+  }
+
+  /** Ends the first sleep that is due by `untilMs`. If there is none, advances to that time and returns false. */
+  wakeNext(untilMs: number): boolean {
+    const due = this.#next();
+    if (due === undefined || due.atMs > untilMs) {
+      this.#nowMs = untilMs;
+      return false;
     }
-    this.#nowMs = untilMs;
+    this.#sleepers = this.#sleepers.filter((other) => other.order !== due.order);
+    this.#nowMs = Math.max(this.#nowMs, due.atMs);
+    due.wake();
+    return true;
   }
 
   /** Simulates a correction of the system time, forwards or backwards. Pending sleeps keep their remaining duration. */

@@ -265,6 +265,10 @@ export class SimWorld {
     this.#injectedFailures.push({ at: this.#count(counting) + n, counting, effect: { kind: 'crash', when } });
   }
 
+  clearInjectedFailures(): void {
+    this.#injectedFailures.length = 0;
+  }
+
   /** Returns the number of calls so far, so that a test can crash at each of them. */
   count(counting: Counting = 'all'): number {
     return this.#count(counting);
