@@ -32,7 +32,7 @@ const isReady = (name: string): boolean =>
   deps.store.conditions(name).some((condition) => condition.type === 'Ready' && condition.status === 'True');
 while (!names.every(isReady)) await sleep(1_000);
 for (let resync = 0; resync < RESYNCS; resync++) {
-  await controller.resync('bench', true);
+  await controller.resync('bench');
   await sleep(200);
 }
 await sleep(4 * HEAP_CHECK_INTERVAL_MS);

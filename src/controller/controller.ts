@@ -181,12 +181,12 @@ export class Controller {
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
       poll(clock, this.#options.intervalMs, signal, async () => {
-        await this.resync('schedule', true);
+        await this.resync('schedule');
         if (!this.#monitor.isReachable) return;
         await collectGarbage(this.#scope, this.#monitor);
         await this.#recovery.resumeRestores();
       }),
-      this.#monitor.watch((trigger, inspectAll) => this.resync(trigger, inspectAll)),
+      this.#monitor.watch((trigger) => this.resync(trigger)),
       watchTriggers(this.#scope, (trigger) => this.refresh(trigger)),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(this.#getSnapshotIfReachable())),
       ...((archives?.replicas ?? []).length > 0
@@ -201,7 +201,7 @@ export class Controller {
   /** Returns false if the source was unreachable. */
   async #reconcileOnSchedule(): Promise<boolean> {
     await this.refresh('schedule');
-    await this.resync('schedule', true);
+    await this.resync('schedule');
     return this.#source.isReachable;
   }
 
@@ -227,8 +227,8 @@ export class Controller {
   }
 
   /** Evaluates all stacks and queues those that need work. */
-  resync(trigger: string, inspectAll = false): Promise<void> {
-    return runUnderOnly(this.#lease, () => this.#resync.run(trigger, inspectAll));
+  resync(trigger: string): Promise<void> {
+    return runUnderOnly(this.#lease, () => this.#resync.run(trigger));
   }
 
   async #processStack(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {

@@ -12,8 +12,12 @@ import { watchEngine } from './watch/engine.ts';
 
 /** The container events that affect other containers that share its namespaces. */
 const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((action) => `container ${action}`));
-/** The image and network events that can change a diff. Volume events cannot, because volumes are never repaired. */
-const RESYNC_EVENTS = /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import))/;
+/**
+ * The image and network events that can change a diff, and the stream's own notices that events may have been missed.
+ * Volume events cannot change a diff, because volumes are never repaired.
+ */
+const RESYNC_EVENTS =
+  /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import)|container (connected|overflow|unreadable))/;
 
 export class NodeMonitor {
   readonly #scope: ControllerScope;
@@ -32,7 +36,7 @@ export class NodeMonitor {
   }
 
   /** Follows the engine's events until the controller stops. */
-  watch(resync: (trigger: string, inspectAll?: boolean) => Promise<void>): Promise<void> {
+  watch(resync: (trigger: string) => Promise<void>): Promise<void> {
     const { deps, queue, revision, stop } = this.#scope;
     return watchEngine(deps.engine, deps.clock, stop, {
       onEvent: (project, eventType, container) => {
@@ -42,7 +46,7 @@ export class NodeMonitor {
         else if (project === '' && RESYNC_EVENTS.test(eventType)) void resync(eventType);
       },
       onDisconnect: (error) => this.reportError(error),
-      onConnect: () => void resync('engine connected', true),
+      onConnect: () => void resync('engine connected'),
     });
   }
 

@@ -34,6 +34,12 @@ export class Queue {
   readonly #processing = new Set<string>();
   readonly #failures = new Map<string, number>();
   readonly #timers = new Map<string, AbortController>();
+  readonly #hintTimers = new Map<string, { readonly atMs: number; readonly timer: AbortController }>();
+  /** The keys that are being processed because of a hint, although their retry is not due. */
+  readonly #early = new Set<string>();
+  /** For each key, the value of `#ended` after its last work. */
+  readonly #endedAt = new Map<string, number>();
+  #ended = 0;
   #idleListeners: (() => void)[] = [];
   #closed = false;
 
@@ -48,10 +54,32 @@ export class Queue {
     this.#enqueue(key, trigger, false);
   }
 
-  /** Queues a key unless it is in backoff, because the failure itself may have caused the event. */
+  /** Queues a key without ending its backoff, because the failure itself may have caused the event. See `isEarly`. */
   hint(key: string, trigger: string): void {
-    if (this.#closed || (this.failures(key) > 0 && !this.#processing.has(key))) return;
-    this.#enqueue(key, trigger, true);
+    if (!this.#closed) this.#enqueue(key, trigger, true);
+  }
+
+  /** Sends a hint after `ms`, unless an earlier one is scheduled. It does not affect the key's retry. */
+  hintAfter(key: string, ms: number, trigger: string): void {
+    const { clock } = this.#options;
+    const atMs = clock.nowMs() + ms;
+    const scheduled = this.#hintTimers.get(key);
+    if (this.#closed || (scheduled && scheduled.atMs <= atMs)) return;
+    scheduled?.timer.abort();
+    const timer = new AbortController();
+    this.#hintTimers.set(key, { atMs, timer });
+    clock.sleep(ms, timer.signal, true).then(
+      () => {
+        if (this.#hintTimers.get(key)?.timer === timer) this.#hintTimers.delete(key);
+        this.hint(key, trigger);
+      },
+      () => {},
+    );
+  }
+
+  /** Whether the key's running work comes before its retry is due. It must not retry, and its result is ignored. */
+  isEarly(key: string): boolean {
+    return this.#early.has(key);
   }
 
   #enqueue(key: string, trigger: string, isHint: boolean): void {
@@ -78,10 +106,21 @@ export class Queue {
   /** Resets the backoff, so that a manual trigger or a new revision is processed immediately. */
   resetBackoff(key: string): void {
     this.#failures.delete(key);
+    // Early work does not look at the new state, and callers skip a key that is busy.
+    if (this.#early.has(key)) this.add(key, 'retry');
   }
 
   failures(key: string): number {
     return this.#failures.get(key) ?? 0;
+  }
+
+  /** Returns a point in time for `hasEndedSince`. */
+  mark(): number {
+    return this.#ended;
+  }
+
+  hasEndedSince(key: string, mark: number): boolean {
+    return (this.#endedAt.get(key) ?? 0) > mark;
   }
 
   isBusy(key: string): boolean {
@@ -99,16 +138,19 @@ export class Queue {
     this.#closed = true;
     for (const timer of this.#timers.values()) timer.abort();
     this.#timers.clear();
+    for (const { timer } of this.#hintTimers.values()) timer.abort();
+    this.#hintTimers.clear();
     this.#dirty.clear();
     return this.idle();
   }
 
   #startWorkers(): void {
-    for (const [key, { triggers }] of this.#dirty) {
+    for (const [key, { triggers, isHint }] of this.#dirty) {
       if (this.#closed || this.#processing.size >= this.#options.concurrency) return;
       if (this.#processing.has(key)) continue;
       this.#dirty.delete(key);
       this.#processing.add(key);
+      if (isHint && this.failures(key) > 0) this.#early.add(key);
       void this.#process(key, triggers);
     }
   }
@@ -122,21 +164,25 @@ export class Queue {
       result = { kind: 'backoff' };
     }
     this.#processing.delete(key);
-    if (result.kind === 'backoff') {
-      const failures = this.failures(key) + 1;
-      this.#failures.set(key, failures);
-      if (this.#dirty.get(key)?.isHint) this.#dirty.delete(key);
-      if (!this.#dirty.has(key))
-        this.addAfter(key, this.#options.delayMs(failures, this.#options.clock.random()), 'retry');
-    } else {
-      this.#failures.delete(key);
-      if (result.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, result.ms, 'schedule');
-    }
+    this.#endedAt.set(key, ++this.#ended);
+    if (!this.#early.delete(key)) this.#schedule(key, result);
     if (!this.isBusy(key)) this.#options.onIdle?.(key);
     this.#startWorkers();
     if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) {
       for (const resolve of this.#idleListeners) resolve();
       this.#idleListeners = [];
+    }
+  }
+
+  #schedule(key: string, result: ReconcileResult): void {
+    if (result.kind === 'backoff') {
+      const failures = this.failures(key) + 1;
+      this.#failures.set(key, failures);
+      if (this.#dirty.get(key)?.isHint !== false)
+        this.addAfter(key, this.#options.delayMs(failures, this.#options.clock.random()), 'retry');
+    } else {
+      this.#failures.delete(key);
+      if (result.kind === 'after' && !this.#dirty.has(key)) this.addAfter(key, result.ms, 'schedule');
     }
   }
 }

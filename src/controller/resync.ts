@@ -36,21 +36,19 @@ export class Resync {
     this.#parts = parts;
   }
 
-  /** `inspectAll` also inspects each container. Calls made during a resync are merged into one more resync. */
-  run(trigger: string, inspectAll = false): Promise<void> {
+  /** Calls made during a resync are merged into one more resync. */
+  run(trigger: string): Promise<void> {
     if (this.#resyncing) {
       this.#pendingResync = trigger;
       return this.#resyncing;
     }
     this.#resyncing = (async () => {
       let nextTrigger: string | null = trigger;
-      let shouldInspectAll = inspectAll;
       try {
         while (nextTrigger !== null && !this.#scope.stop.aborted) {
           this.#pendingResync = null;
-          await this.#resyncOnce(nextTrigger, shouldInspectAll);
+          await this.#resyncOnce(nextTrigger);
           nextTrigger = this.#pendingResync;
-          shouldInspectAll = false;
         }
       } catch (error) {
         this.#scope.reporter.logInternalError('resyncing the stacks', error);
@@ -77,20 +75,20 @@ export class Resync {
     this.#conflicts.delete(stack);
   }
 
-  async #resyncOnce(trigger: string, inspectAll: boolean): Promise<void> {
+  async #resyncOnce(trigger: string): Promise<void> {
     const { deps, ctx, revision, queue } = this.#scope;
     const { monitor, recovery, pruner } = this.#parts;
     const { snapshot } = revision;
     if (!snapshot) return;
     updateRestoreHolds(deps, snapshot);
     const restoring = listUnfinishedRestores(deps);
+    const mark = queue.mark();
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
     try {
       const requestStacks = revision.listRequestStacks();
-      const index = await ctx.observer.observe(
-        inspectAll ? [...snapshot.fleet.stacks.keys(), ...requestStacks] : 'known',
-      );
+      // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
+      const index = await ctx.observer.observe([...snapshot.fleet.stacks.keys(), ...requestStacks]);
       monitor.reportReachable();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
       const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
@@ -102,7 +100,12 @@ export class Resync {
     }
     this.#conflicts.clear();
     monitor.trackExternalContainers(evaluations);
-    for (const evaluation of evaluations) this.#queueOrReport(evaluation, restoring, trigger);
+    for (const evaluation of evaluations) {
+      // A reconcile that ended meanwhile saw a newer state, whose status must not be overwritten with this one.
+      if (queue.hasEndedSince(evaluation.name, mark) && evaluation.kind === 'evaluated')
+        queue.hint(evaluation.name, trigger);
+      else this.#queueOrReport(evaluation, restoring, trigger);
+    }
     deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || recovery.isRecovering(stack));
     await pruner.prune(snapshot, trigger, handovers);
   }

@@ -51,7 +51,7 @@ export class SinglePass {
     // A request waits while its stack is being deployed, and runs only directly after a fetch.
     if (deps.trust?.anchor) await this.#runStep(() => source.refresh(TRIGGER));
     // No engine events are watched, so this finds the effects of one stack's deploy on the others.
-    await this.#runStep(() => resync.run(TRIGGER, true));
+    await this.#runStep(() => resync.run(TRIGGER));
     await this.#waitForStartingStacks();
     const { fleet } = this.#scope.revision.snapshot ?? {};
     for (const name of fleet ? [...fleet.layers.flat(), ...fleet.broken.keys()] : [])

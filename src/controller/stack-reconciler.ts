@@ -23,6 +23,7 @@ import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import type { NodeMonitor } from './node-monitor.ts';
+import { PartialHealer } from './partial-healer.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { Recovery } from './recovery.ts';
 import type { Resync } from './resync.ts';
@@ -47,12 +48,22 @@ interface Reconcile {
   readonly restoring: readonly RestoreRecord[];
 }
 
+/** Why the desired revision is not deployed. */
+interface Blockage {
+  readonly evaluated: EvaluatedStack | null;
+  readonly outcome: Outcome;
+  readonly commit: string;
+}
+
 const DONE: ReconcileResult = { kind: 'done' };
 
 export class StackReconciler {
   readonly #scope: ControllerScope;
   readonly #parts: StackReconcilerParts;
   readonly #slots: WorkerSlots;
+  readonly #partialHealer: PartialHealer;
+  /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
+  readonly #blockages = new Map<string, Blockage>();
   readonly #dependencyGate = new DependencyGate({
     isReady: (stack) =>
       this.#scope.deps.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
@@ -63,6 +74,7 @@ export class StackReconciler {
   constructor(scope: ControllerScope, parts: StackReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
+    this.#partialHealer = new PartialHealer(scope);
     this.#slots = new WorkerSlots(scope.deps.settings.concurrency);
   }
 
@@ -82,6 +94,8 @@ export class StackReconciler {
       commit: snapshot.revision.commit,
       restoring: listUnfinishedRestores(deps),
     };
+    if (this.#scope.queue.isEarly(name)) return this.#healDuringBackoff(run);
+    this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
     let index: ObservedIndex;
     const wasLocked = isLockedExclusively(deps, name);
@@ -111,6 +125,31 @@ export class StackReconciler {
     return this.#reconcileEvaluated(run, evaluation);
   }
 
+  /** Heals the applied revision without retrying the one that failed. */
+  async #healDuringBackoff(run: Reconcile): Promise<ReconcileResult> {
+    const { deps, ctx, revision } = this.#scope;
+    const stack = revision.snapshot?.fleet.stacks.get(run.name);
+    if (stack && revision.findHold(stack, run.restoring)) return DONE;
+    const blockage = this.#blockages.get(run.name);
+    const applied = deps.store.applied(run.name);
+    // If a heal is what failed, healing now would be the retry.
+    if (!blockage || !applied || deps.store.attempt(run.name)?.digest === applied.desired.digest) return DONE;
+    let index: ObservedIndex;
+    try {
+      index = await ctx.observer.observe([run.name]);
+    } catch (error) {
+      this.#parts.monitor.reportError(error);
+      return DONE;
+    }
+    const evaluated = blockage.evaluated && (await ctx.evaluator.reevaluate(blockage.evaluated, index));
+    // Another process may have deployed the revision since, which makes the failure obsolete.
+    if (evaluated?.resolved.desired.digest === applied.desired.digest && !evaluated.attempt) {
+      if (blockage.evaluated?.applied?.atMs !== applied.atMs) this.#scope.queue.add(run.name, run.trigger);
+      return DONE;
+    }
+    return this.#reportBlocked({ ...run, commit: blockage.commit }, index, evaluated, blockage.outcome);
+  }
+
   /** Reports that the desired revision cannot be deployed now, and meanwhile heals drift from the applied revision. */
   async #reportBlocked(
     run: Reconcile,
@@ -118,14 +157,18 @@ export class StackReconciler {
     evaluated: EvaluatedStack | null,
     outcome: Outcome,
   ): Promise<ReconcileResult> {
-    const { ctx, revision, reporter } = this.#scope;
-    const drifted = CONTROLLER_POLICY.healsWhileBlocked
-      ? await ctx.revisions.evaluateAppliedDrift(run.name, index)
-      : null;
+    const { ctx, revision, queue, reporter } = this.#scope;
+    const { name, trigger, commit } = run;
+    const drifted = await ctx.revisions.evaluateAppliedDrift(name, index);
     const healed =
       drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
-    const result = reporter.updateStatus(run.name, evaluated, outcome, run.commit);
-    return healed.kind === 'done' ? result : healed;
+    const hasHealed = drifted !== null || (await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger));
+    const current = hasHealed && evaluated ? await observeAgain(ctx, evaluated).catch(() => evaluated) : evaluated;
+    const result = reporter.updateStatus(name, current, outcome, commit);
+    // A delayed heal has its own timer, so that it neither ends the backoff nor waits for it.
+    if (healed.kind === 'after') queue.hintAfter(name, healed.ms, 'schedule');
+    if (result.kind === 'backoff') this.#blockages.set(name, { evaluated, outcome, commit });
+    return healed.kind === 'backoff' ? healed : result;
   }
 
   async #reconcileEvaluated(run: Reconcile, evaluated: EvaluatedStack): Promise<ReconcileResult> {
@@ -139,10 +182,23 @@ export class StackReconciler {
     const blocker = this.#dependencyGate.findBlocker(evaluated.dependencies);
     const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker?.stack);
     const decision = decide(facts, CONTROLLER_POLICY);
+    const grace = this.#partialHealer.trackStops(evaluated);
     if (decision.kind === 'skip') return reporter.updateStatus(name, evaluated, decision.outcome);
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
     if (decision.kind !== 'heal') this.#dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
+    // An interrupted heal may itself have stopped the containers.
+    if (decision.kind === 'heal' && grace && evaluated.attempt?.lastFault !== null) {
+      await this.#partialHealer.healAround(evaluated, grace, run.trigger);
+      const { changes } = facts;
+      return reporter.updateStatus(name, evaluated, {
+        kind: 'drift-found',
+        policy: 'heal',
+        changes,
+        healAtMs: grace.untilMs,
+        stopped: [...grace.services],
+      });
+    }
     reporter.updateStatus(name, evaluated, { kind: 'progressing' });
     // A stack that a backup has quiesced has not drifted, and a deploy could not get its lease. This must not count as
     // a failure, because the backoff would ignore the stack's restart event, for minutes after a long backup.

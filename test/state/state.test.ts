@@ -12,6 +12,7 @@ const KEYS = {
     rollbacks: 'refused/',
     healTimes: 'heals/',
     createdContainers: 'created/',
+    stopTimes: 'stopped-at/',
     resolveMetadata: 'secrets/',
     editedFiles: 'edited/',
     preexistingFiles: 'found/',

@@ -1,5 +1,6 @@
 // Queues the reconciles that other processes ask for.
 
+import { resetOneShotAttempts } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import type { ReconcileTrigger } from '../../state/records/reconcile-trigger.ts';
 import type { ControllerScope } from '../scope.ts';
 
@@ -27,6 +28,8 @@ export async function watchTriggers(
       if (trigger.fetch) await refresh('nudge');
       const declared = [...(revision.snapshot?.fleet.stacks.keys() ?? []), ...revision.listRequestStacks()];
       for (const name of trigger.stack === '' ? declared : [trigger.stack]) {
+        // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
+        if (trigger.fetch) resetOneShotAttempts(deps, name);
         queue.resetBackoff(name);
         queue.add(name, 'nudge');
       }

@@ -16,10 +16,7 @@ export function diffService(context: ServiceContext, service: DesiredService): v
         `service ${service.name} cannot start: container ${name}, whose namespace it shares, does not exist`,
       );
   const containers = context.containers.filter((container) => container.service === service.name);
-  for (const container of containers)
-    if (container.configHash === '') add('remove', 'not-by-compose', identifyContainer(container));
-  const known = containers.filter((container) => container.configHash !== '');
-  const { kept, leftovers, surplus } = chooseReplicas(context, service, known);
+  const { kept, leftovers, surplus } = chooseReplicas(context, service, containers);
   for (const container of leftovers) add('remove', 'leftover', identifyContainer(container));
   for (const container of surplus) add('remove', 'scaled-down', identifyContainer(container));
 

@@ -16,6 +16,8 @@ export type Outcome =
       readonly policy: 'heal' | 'warn' | 'off';
       readonly changes: number;
       readonly healAtMs?: number;
+      /** The deliberately stopped services, if their grace period is what delays the heal. */
+      readonly stopped?: readonly string[];
     }
   /** A deploy or heal is starting. */
   | { readonly kind: 'progressing' }
@@ -27,7 +29,8 @@ export type Outcome =
   | HoldOutcome<'stopped'>
   | HoldOutcome<'held'>
   | { readonly kind: 'invalid'; readonly diagnostics: readonly Diagnostic[] }
-  | { readonly kind: 'failed'; readonly fault: FaultFacts }
+  /** `gaveUpAfter` is the number of attempts made, if no further one is allowed. */
+  | { readonly kind: 'failed'; readonly fault: FaultFacts; readonly gaveUpAfter?: number }
   /** The stack could not be observed, so its state is unknown and nothing was done. */
   | { readonly kind: 'unknown'; readonly fault: FaultFacts };
 

@@ -127,6 +127,16 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
   }),
   ruleFor(['failed'], {
+    description: 'a one-shot that has used its attempts stalls the stack until a new commit or a manual reconcile',
+    when: ({ gaveUpAfter }) => gaveUpAfter !== undefined,
+    result: ({ fault, gaveUpAfter }) =>
+      stall(
+        getReason(fault),
+        `gave up after attempt ${gaveUpAfter}; push a fix or run \`windlass reconcile\`: ${fault.message}`,
+        'interval',
+      ),
+  }),
+  ruleFor(['failed'], {
     description: 'any other error is retried with backoff',
     result: ({ fault }) => progress({ status: 'False', ...describeFault(fault) }, 'Retrying', 'backoff'),
   }),
@@ -137,12 +147,15 @@ export const STATUS_RULES: readonly StatusRule[] = [
       stall('RolledBack', `rolled back to ${shortenRevision(appliedRevision)}: ${rolledBack}`, 'interval'),
   }),
   ruleFor(['drift-found'], {
-    description: 'recurring drift is healed after a backoff',
+    description: 'recurring drift is healed after a backoff, and a deliberate stop after its grace period',
     when: ({ policy }) => policy === 'heal',
-    result: ({ healAtMs }, { nowMs }) =>
-      wait('DriftDetected', 'drift recurred; the next heal is delayed', {
-        afterMs: Math.max(0, (healAtMs ?? nowMs) - nowMs),
-      }),
+    result: ({ healAtMs, stopped }, { nowMs }) => {
+      const atMs = healAtMs ?? nowMs;
+      const message = stopped
+        ? `stopped outside Windlass: ${stopped.join(', ')}; the heal waits until ${new Date(atMs).toISOString()}`
+        : 'drift recurred; the next heal is delayed';
+      return wait('DriftDetected', message, { afterMs: Math.max(0, atMs - nowMs) });
+    },
   }),
   ruleFor(CONVERGED, {
     description: 'a converged stack whose services fail is not ready',

@@ -25,8 +25,10 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
   if (fault.data['outcome'] === 'superseded')
     return { ...NO_FOLLOW_UP, outcome: facts.hold ? getHoldOutcome(facts.hold) : { kind: 'superseded' } };
   if (fault.code === 'CANCELLED') return { ...NO_FOLLOW_UP, outcome: null };
+  const failures = facts.oneShotFailures + 1;
+  const isLastAttempt = fault.code === 'ONE_SHOT_FAILED' && failures >= facts.oneShotAttempts;
   return {
-    outcome: { kind: 'failed', fault },
+    outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
     // Another process holding the lease is no reason to reject the revision.
     rollBack: facts.onFailure === 'rollback' && !facts.isDrift && fault.code !== 'LOCK_HELD',
     healApplied: policy.healsWhileBlocked && !facts.isDrift,

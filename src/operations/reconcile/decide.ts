@@ -18,6 +18,9 @@ export type Decision =
 /** The first gate that applies decides. */
 export function decide(facts: StackFacts, policy: Policy): Decision {
   if (facts.hold || !facts.needsWork) return { kind: 'skip', outcome: getIdleOutcome(facts) };
+  const { oneShotFault: fault, oneShotFailures } = facts;
+  if (policy.limitsOneShotAttempts && fault && oneShotFailures >= facts.oneShotAttempts)
+    return { kind: 'wait', outcome: { kind: 'failed', fault, gaveUpAfter: oneShotFailures } };
   if (facts.isDrift) return decideHeal(facts, policy);
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
     return { kind: 'wait', outcome: { kind: 'waiting', provider: facts.unreadyDependency } };

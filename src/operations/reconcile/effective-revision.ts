@@ -110,19 +110,25 @@ export class EffectiveRevisions {
     return before?.sourceDigest === wanted.sourceDigest ? this.#reader.read(rollback.instead) : snapshot;
   }
 
+  /** Returns null if the stack was never deployed, or if its applied revision is missing or cannot be evaluated. */
+  async evaluateApplied(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
+    const applied = this.#deps.store.applied(name);
+    const snapshot = applied && (await this.#reader.read(applied.revision).catch(() => null));
+    if (!snapshot) return null;
+    const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
+    return evaluation?.kind === 'evaluated' ? evaluation : null;
+  }
+
   /**
    * Evaluates the applied revision, so that drift can be healed while a newer revision is blocked. Returns null if
    * there is no drift, if an attempt is running or has changed something, or if the applied revision is missing or
    * cannot be evaluated.
    */
   async evaluateAppliedDrift(name: string, index: ObservedIndex): Promise<EvaluatedStack | null> {
-    const applied = this.#deps.store.applied(name);
     const attempt = this.#deps.store.attempt(name);
-    if (!applied || (attempt && !failedBeforeHooks(attempt))) return null;
-    const snapshot = await this.#reader.read(applied.revision).catch(() => null);
-    if (!snapshot) return null;
-    const [evaluation] = await this.#evaluator.evaluate([name], snapshot, index);
-    if (evaluation?.kind !== 'evaluated' || evaluation.diff.situation !== 'drift') return null;
+    if (attempt && !failedBeforeHooks(attempt)) return null;
+    const evaluation = await this.evaluateApplied(name, index);
+    if (evaluation?.diff.situation !== 'drift') return null;
     // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
     if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
     return { ...evaluation, attempt: null };

@@ -6,6 +6,8 @@ export interface Policy {
   /** Whether heals are counted, and repeated ones delayed. */
   readonly obeysHealBackoff: boolean;
   readonly obeysWindows: boolean;
+  /** Whether a one-shot that has used its `oneShotAttempts` is left failed. */
+  readonly limitsOneShotAttempts: boolean;
   /** Whether dependencies must be Ready. Otherwise they only must not fail in the same run. */
   readonly requiresReadyDependencies: boolean;
   /** Whether the applied revision is healed while a newer one cannot be deployed. */
@@ -16,6 +18,7 @@ export const CONTROLLER_POLICY: Policy = {
   obeysDriftSetting: true,
   obeysHealBackoff: true,
   obeysWindows: true,
+  limitsOneShotAttempts: true,
   requiresReadyDependencies: true,
   healsWhileBlocked: true,
 };
@@ -25,6 +28,7 @@ export const MANUAL_POLICY: Policy = {
   obeysDriftSetting: false,
   obeysHealBackoff: false,
   obeysWindows: false,
+  limitsOneShotAttempts: false,
   requiresReadyDependencies: false,
   healsWhileBlocked: false,
 };

@@ -1,14 +1,15 @@
 // Collects the plain facts about an evaluated stack that `decide` and `conclude` work from.
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Hold } from '../../core/state/applied.ts';
+import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
+import type { FaultFacts } from '../../core/status/outcome.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 import { followsOtherDeploy } from './follows-deploy.ts';
 import { needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';
 
-export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure'> {
+export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'oneShotAttempts'> {
   readonly nowMs: number;
   readonly hold: Hold | null;
   readonly needsWork: boolean;
@@ -19,6 +20,10 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure'> {
   readonly hasAttempt: boolean;
   /** The times of earlier heals, oldest first. They are only loaded for a stack that has drifted. */
   readonly healTimes: readonly number[];
+  /** How often a one-shot has failed at this revision. */
+  readonly oneShotFailures: number;
+  /** The error of the last attempt, if a one-shot caused it. */
+  readonly oneShotFault: FaultFacts | null;
   readonly unreadyDependency: string | null;
   /** The stack's own deploy windows, or else those of the settings. */
   readonly windows: readonly DeployWindow[];
@@ -30,7 +35,7 @@ export function collectStackFacts(
   hold: Hold | null,
   unreadyDependency: string | null = null,
 ): StackFacts {
-  const { stack, diff } = evaluated;
+  const { stack, diff, attempt, snapshot, resolved } = evaluated;
   const isDrift = diff.situation === 'drift';
   const isRejoin = isDrift && followsOtherDeploy(deps, evaluated);
   return {
@@ -42,6 +47,10 @@ export function collectStackFacts(
     hasAttempt: evaluated.attempt !== null,
     drift: isRejoin ? 'heal' : stack.drift,
     onFailure: stack.onFailure,
+    oneShotAttempts: stack.oneShotAttempts,
+    oneShotFailures: countOneShotFailures(attempt, snapshot.revision.commit, resolved.desired.digest),
+    oneShotFault:
+      attempt?.lastFault?.code === 'ONE_SHOT_FAILED' ? { ...attempt.lastFault, code: 'ONE_SHOT_FAILED' } : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
     unreadyDependency,
     windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,

@@ -5,6 +5,7 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
+import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../records/backup.ts';
@@ -30,6 +31,8 @@ export function defineStackScope(store: StateStore) {
     rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */
+    stopTimes: define<StopTimes>('stopped-at/'),
     resolveMetadata: define<ResolveMetadata>('secrets/', { clearOn: ['drill-end'] }),
 
     /** Edited files that are already repaired, but whose containers have yet to be recreated. */

@@ -20,6 +20,9 @@ const CHANGED: StackFacts = {
   drift: 'heal',
   onFailure: 'rollback',
   healTimes: [],
+  oneShotAttempts: 3,
+  oneShotFailures: 0,
+  oneShotFault: null,
   unreadyDependency: null,
   windows: [],
 };

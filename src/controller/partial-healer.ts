@@ -1,0 +1,108 @@
+// Heals what can be healed while a stack's deploy has failed or some of its containers are deliberately stopped.
+import { listProjectContainers } from '../core/diff/containers.ts';
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import { asFault } from '../core/fault.ts';
+import { formatChange } from '../core/plan/format.ts';
+import type { LoadedStack } from '../core/spec/loaded.ts';
+import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
+import { getStopKey, listStopTimes } from '../core/status/stop-grace.ts';
+import { repairDrift } from '../operations/deploy/repair-drift.ts';
+import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
+import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
+import { readHealTimes } from '../operations/reconcile/update-status.ts';
+import { isLockedExclusively } from '../state/leases.ts';
+import { type ControllerScope, RETRY_MS } from './scope.ts';
+
+/** The services whose containers are within `healStoppedAfter`, and when the first of those periods ends. */
+export interface Grace {
+  readonly services: ReadonlySet<string>;
+  readonly untilMs: number;
+}
+
+export class PartialHealer {
+  readonly #scope: ControllerScope;
+
+  constructor(scope: ControllerScope) {
+    this.#scope = scope;
+  }
+
+  /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */
+  trackStops({ name, stack, index }: Pick<EvaluatedStack, 'name' | 'stack' | 'index'>): Grace | null {
+    const { store, state, clock } = this.#scope.deps;
+    const applied = store.applied(name);
+    const graceMs = (this.#findSettings(name) ?? stack).healStoppedAfterMs;
+    if (!applied || graceMs === 0) return null;
+    const nowMs = clock.nowMs();
+    const servers = listProjectContainers(index, applied.project).filter(
+      ({ service }) => applied.roles[service] === 'running',
+    );
+    const known = state.stack.stopTimes.get(name) ?? {};
+    const times = listStopTimes(servers, known, nowMs);
+    if (JSON.stringify(times) !== JSON.stringify(known)) state.stack.stopTimes.put(name, times);
+    const waiting = servers.flatMap((container) => {
+      const untilMs = (times[getStopKey(container)] ?? Number.NEGATIVE_INFINITY) + graceMs;
+      return untilMs > nowMs ? [{ service: container.service, untilMs }] : [];
+    });
+    if (waiting.length === 0) return null;
+    return {
+      services: new Set(waiting.map(({ service }) => service)),
+      untilMs: Math.min(...waiting.map(({ untilMs }) => untilMs)),
+    };
+  }
+
+  /** Heals the services that are not in their grace period. Returns whether it changed anything. */
+  healAround(evaluated: EvaluatedStack, grace: Grace, trigger: string): Promise<boolean> {
+    const { ctx, deps } = this.#scope;
+    const attempt = deps.store.attempt(evaluated.name);
+    const heal = planPartialHeal(ctx, { ...evaluated, attempt }, grace.services);
+    return this.#apply(evaluated.name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
+  }
+
+  /** Heals the servers that a failed deploy left running. Returns whether it changed anything. */
+  async healAfterFailure(
+    name: string,
+    newer: EvaluatedStack | null,
+    index: ObservedIndex,
+    trigger: string,
+  ): Promise<boolean> {
+    const { ctx, deps, queue } = this.#scope;
+    if (!deps.store.attempt(name)?.lastFault) return false;
+    const applied = await ctx.revisions.evaluateApplied(name, index);
+    const stack = (newer ?? applied)?.stack;
+    const grace = stack ? this.trackStops({ name, stack, index }) : null;
+    if (grace) queue.hintAfter(name, grace.untilMs - deps.clock.nowMs(), 'schedule');
+    const heals = planHealsAfterFailure(ctx, name, { applied, newer }, grace?.services ?? new Set());
+    return this.#apply(name, heals, trigger);
+  }
+
+  async #apply(name: string, heals: readonly EvaluatedStack[], trigger: string): Promise<boolean> {
+    const { ctx, deps, queue, revision, reporter, stop, abort } = this.#scope;
+    const stack = this.#findSettings(name) ?? heals[0]?.stack;
+    if (heals.length === 0 || stack?.drift !== 'heal' || revision.findHold(stack) || stop.aborted) return false;
+    const nowMs = deps.clock.nowMs();
+    const healTimes = readHealTimes(deps, name);
+    const delayMs = isLockedExclusively(deps, name) ? RETRY_MS : nextHealMs(healTimes, nowMs) - nowMs;
+    if (delayMs > 0) {
+      queue.hintAfter(name, delayMs, 'schedule');
+      return false;
+    }
+    // Failures count too, because the events that they cause would otherwise repeat the heal without a pause.
+    deps.state.stack.healTimes.put(name, recentHeals([...healTimes, nowMs], nowMs));
+    for (const heal of heals) {
+      const changes = heal.diff.changes.map(formatChange).join('; ');
+      try {
+        await repairDrift(ctx, heal, trigger, abort);
+        reporter.emit(name, 'info', 'DriftHealed', deps.redact(changes));
+      } catch (error) {
+        reporter.logError(name, `cannot heal drift (${changes}): ${asFault(error, 'ENGINE_REFUSED').message}`);
+        queue.hintAfter(name, RETRY_MS, 'schedule');
+      }
+    }
+    return true;
+  }
+
+  /** A commit that changes only settings deploys nothing, so the applied revision may have outdated ones. */
+  #findSettings(name: string): LoadedStack | undefined {
+    return this.#scope.revision.snapshot?.fleet.stacks.get(name);
+  }
+}

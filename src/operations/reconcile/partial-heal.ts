@@ -1,0 +1,93 @@
+// Plans the heals that cover only part of a stack: after a failed deploy, and while some of its containers are
+// deliberately stopped. Each result is an evaluation whose diff is reduced to the changes to apply.
+import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { isOneShot, replacesContainer, selectSafeRepairs } from '../../core/diff/safe-repairs.ts';
+import { selectDeployPhases } from '../../core/hook/select-phases.ts';
+import { isSameDefinition } from '../../core/render/desired-digest.ts';
+import type { Attempt } from '../../core/state/applied.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import type { OperationContext } from '../context.ts';
+import { renderPhaseActions } from '../hooks/due-phases.ts';
+import { areFilesWritten } from '../mounted-files/tracked-files.ts';
+import type { EvaluatedStack } from './evaluated-stack.ts';
+
+/** Keeps the safe repairs of all services but the `excluded` ones. */
+export function planPartialHeal(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  excluded: ReadonlySet<string>,
+  mayCreate: (service: DesiredService) => boolean = () => true,
+): EvaluatedStack {
+  const { applied, diff, index, resolved, stack } = evaluated;
+  // A partial heal neither pulls images nor writes files.
+  const hasInputs = (service: DesiredService): boolean => {
+    const image = findObservedImage(index, service.image);
+    const isAppliedImage = image !== undefined && image.id === applied?.imageIds[service.name];
+    return isAppliedImage && (service.mounts.length === 0 || areFilesWritten(ctx.deps, stack));
+  };
+  const changes = selectSafeRepairs({
+    desired: resolved.desired,
+    applied,
+    changes: diff.changes,
+    excluded,
+    mayCreate: (service) => mayCreate(service) && hasInputs(service),
+  });
+  return { ...evaluated, diff: { ...diff, changes } };
+}
+
+/**
+ * Plans the heals of the servers that a failed deploy left running, each at the revision that its containers have.
+ * `applied` and `newer` evaluate the applied revision and the one that cannot be deployed, where that is possible.
+ */
+export function planHealsAfterFailure(
+  ctx: OperationContext,
+  name: string,
+  { applied, newer }: { readonly applied: EvaluatedStack | null; readonly newer: EvaluatedStack | null },
+  excluded: ReadonlySet<string>,
+): readonly EvaluatedStack[] {
+  const attempt = ctx.deps.store.attempt(name);
+  if (!attempt?.lastFault || attempt.operation === 'restore') return [];
+  const failed = newer?.resolved.desired.digest === attempt.digest ? newer : null;
+  if (mayHaveRunPreHooks(attempt, failed)) return [];
+  const hasOneShotFailed = attempt.lastFault.code === 'ONE_SHOT_FAILED';
+  const heals: EvaluatedStack[] = [];
+  if (applied?.diff.situation === 'drift' && applied.resolved.desired.digest !== attempt.digest) {
+    // A missing server may be one that the deploy removed on purpose, unless the deploy stopped at its migration.
+    const mayCreateAny = hasOneShotFailed && !hasReplacedServer(applied);
+    const isUnchanged = (before: DesiredService): boolean =>
+      failed?.resolved.desired.services.some(
+        (after) => after.name === before.name && isSameDefinition(before, after),
+      ) ?? false;
+    heals.push(planPartialHeal(ctx, applied, excluded, (service) => mayCreateAny || isUnchanged(service)));
+  }
+  // A database that was updated before the migration is started as it is, never downgraded. After any other failure,
+  // the new containers are the likely cause, and wait for the retry.
+  if (failed && hasOneShotFailed) {
+    const handled = heals.flatMap(({ diff }) => diff.changes.map(({ service }) => service));
+    heals.push(planPartialHeal(ctx, { ...failed, attempt }, new Set([...excluded, ...handled]), () => false));
+  }
+  return heals.filter(({ diff }) => diff.changes.length > 0);
+}
+
+/** Pre hooks other than backups may have stopped a service on purpose, or changed data that it must not see. */
+function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): boolean {
+  if (attempt.completedPhases.length === 0 && attempt.lastFault?.code !== 'HOOK_FAILED') return false;
+  if (!failed) return true;
+  const { before } = selectDeployPhases({
+    situation: 'update',
+    isRollback: false,
+    startedAs: attempt.operation ?? null,
+    completedPhases: [],
+  });
+  return before.some((phase) =>
+    renderPhaseActions(failed.stack, failed.snapshot, phase).actions.some(({ kind }) => kind !== 'backup'),
+  );
+}
+
+function hasReplacedServer({ applied, diff, resolved }: EvaluatedStack): boolean {
+  return resolved.desired.services.some(
+    (service) =>
+      !isOneShot(applied, service) &&
+      diff.changes.some((change) => change.service === service.name && replacesContainer(change)),
+  );
+}
