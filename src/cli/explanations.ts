@@ -30,6 +30,8 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   NAME_MISMATCH: 'the name in a document does not match its folder or file name',
   NAME_KEPT: 'a deployed stack keeps its name, and so its volumes, although Compose would now name it differently',
   NAME_UNKNOWN: 'a document is unreadable, so its stack name is unknown; no stack is pruned until it is fixed',
+  UPDATE_CONFIG_IGNORED:
+    'a `deploy.update_config` setting cannot be honoured, as with start-first and a fixed host port',
   OWNER_INVALID: 'the ownership part of a volume, `src:tgt:mode:perm:uid:gid`, is malformed',
   PATH_OUTSIDE: 'a path points outside the repository',
   PLUG_MISSING: 'the app has a required plug that the stack does not connect to a provider',

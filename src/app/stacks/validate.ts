@@ -1,9 +1,11 @@
 // Validates the documents and Compose files of the newest commit.
 import { indexObserved } from '../../core/diff/observed-index.ts';
+import { listUpdateWarnings } from '../../core/diff/update-config.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import { checkRenderedHooks } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -93,7 +95,7 @@ async function collectDiagnostics(ctx: OperationContext): Promise<{
         const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
         const { desired } = resolved;
         claimants.push({ name: stack.name, resolved });
-        diagnostics.push(...resolved.diagnostics);
+        diagnostics.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));
         diagnostics.push(...(await validateBackupGlobs(ctx.deps, stack, snapshot, resolved)));
         // The loader has already checked a plain project's service names against its Compose file, so skip
         // duplicates.
@@ -117,6 +119,17 @@ async function collectDiagnostics(ctx: OperationContext): Promise<{
     diagnostics.push({ severity, code, summary: message, help, ...(place ? { place } : {}), stack: name });
   }
   return { snapshot, diagnostics, faults };
+}
+
+function checkUpdateConfigs({ name, place }: LoadedStack, desired: Desired): readonly Diagnostic[] {
+  const warnings = desired.services.flatMap((service) => listUpdateWarnings(desired, service));
+  return warnings.map((summary) => ({
+    severity: 'warning',
+    code: 'UPDATE_CONFIG_IGNORED',
+    summary,
+    place,
+    stack: name,
+  }));
 }
 
 /** Checks the documents without resolving the stacks through Compose. */

@@ -82,6 +82,8 @@ export interface Change {
   readonly argument: string;
   /** The network aliases that a `connect` repair sets. */
   readonly aliases: readonly string[];
+  /** Set on a `recreate` that follows `deploy.update_config`. Otherwise Compose replaces all containers together. */
+  readonly order?: 'start-first' | 'stop-first';
 }
 
 /** Classifies the diff of a whole stack. */

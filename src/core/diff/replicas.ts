@@ -3,7 +3,9 @@ import type { DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { getContainerName, RUNNING } from './containers.ts';
 import type { ServiceContext } from './context.ts';
+import { isDraining } from './draining.ts';
 import { matchesDefinition } from './expected.ts';
+import { chooseAmongOverlapping } from './overlap.ts';
 
 export function chooseReplicas(context: ServiceContext, service: DesiredService, known: readonly ObservedContainer[]) {
   const score = (container: ObservedContainer): number =>
@@ -13,10 +15,12 @@ export function chooseReplicas(context: ServiceContext, service: DesiredService,
   const byNumber = new Map<number, ObservedContainer>();
   const leftovers: ObservedContainer[] = [];
   for (const container of [...known].sort((a, b) => score(b) - score(a))) {
-    if (byNumber.has(container.number)) leftovers.push(container);
+    if (isDraining(container) || byNumber.has(container.number)) leftovers.push(container);
     else byNumber.set(container.number, container);
   }
   const ordered = [...byNumber.values()].sort((a, b) => a.number - b.number);
+  const overlapping = chooseAmongOverlapping(context, service, ordered);
+  if (overlapping) return { ...overlapping, leftovers: [...leftovers, ...overlapping.leftovers] };
   return {
     kept: ordered.slice(0, service.replicas),
     surplus: ordered.slice(service.replicas),

@@ -43,7 +43,10 @@ export const listAwaitedOneShots = (desired: Desired, name: string): readonly st
     dependsOn.filter((rule) => rule.condition === 'service_completed_successfully').map((rule) => rule.service),
   );
 
-/** Each migration gets a stage together with its dependencies. The last stage holds all other services. */
+/**
+ * Each migration gets a stage together with its dependencies. A service that is replaced in batches gets its own, after
+ * its dependencies. The last stage holds all other services.
+ */
 export function planStages(input: StageInput): readonly Stage[] {
   const { desired, containers } = input;
   const changes = input.changes.filter(affectsProcess);
@@ -57,10 +60,19 @@ export function planStages(input: StageInput): readonly Stage[] {
   const ordered = sortByStartOrder(desired.services).map((service) => service.name);
   const remaining = new Set(ordered);
   const stages: Stage[] = [];
-  const addStage = (names: readonly string[]): void => {
-    const needed = addInseparable(input, names);
+  const pushStage = (needed: Iterable<string>): void => {
     const services = new Set([...needed].filter((name) => remaining.delete(name)));
     stages.push({ services, migrations: [...services].filter((name) => awaited.has(name) && isPending(name)) });
+  };
+  const rollouts = ordered.filter((name) => changes.some((change) => change.service === name && change.order));
+  const addStage = (names: readonly string[]): void => {
+    const needed = addInseparable(input, names);
+    for (const name of rollouts.filter((rollout) => needed.has(rollout) && remaining.has(rollout))) {
+      const dependencies = listDependencies(desired, name).flatMap((other) => (other.name === name ? [] : other.name));
+      pushStage(addInseparable(input, dependencies));
+      pushStage([name]);
+    }
+    pushStage(needed);
   };
   for (const name of ordered) if (remaining.has(name) && awaited.has(name) && isPending(name)) addStage([name]);
   addStage([...remaining]);

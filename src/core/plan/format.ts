@@ -17,6 +17,8 @@ const VERBS: Record<Change['repair'], string> = {
   'remove-network': 'remove network',
 };
 
+const ORDERS = { 'start-first': 'start-first', 'stop-first': 'in batches' };
+
 const MAX_VALUE_LENGTH = 60;
 const truncate = (text: string): string =>
   text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH - 1)}…` : text;
@@ -32,7 +34,8 @@ export function formatChange(change: Change): string {
   const subject = change.service === '' ? change.name : `${change.service} (${change.name})`;
   const details = [change.detail, ...change.fields.slice(0, 3).map(formatField)].filter((part) => part !== '');
   const more = change.fields.length > 3 ? `, ${change.fields.length - 3} more` : '';
-  return `${VERBS[change.repair]} ${subject}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
+  const order = change.order ? `, ${ORDERS[change.order]}` : '';
+  return `${VERBS[change.repair]} ${subject}${order}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
 }
 
 export const SITUATIONS: Record<Situation, string> = {

@@ -67,6 +67,7 @@ const serviceKeys = new Set([
   'platform',
   'ports',
   'post_start',
+  'pre_start',
   'pre_stop',
   'privileged',
   'profiles',

@@ -1,5 +1,6 @@
 // Creates the steps of a deploy, in order.
 import type { Step } from '../../../engine/step.ts';
+import { estimateRolloutMs } from '../../runtime/compose/rollout.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { converge } from './converge.ts';
 import { buildImages, pullImages } from './images.ts';
@@ -10,9 +11,12 @@ import { createFinishHooksStep, createHooksStep } from './run-hooks.ts';
 import { settle } from './settle.ts';
 
 export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
-  const { timeoutMs } = run.deps.settings;
+  const { timeoutMs, settleMs } = run.deps.settings;
   const getTimeout = (stack: string): number => run.stacks.get(stack)?.stack.timeoutMs ?? timeoutMs;
   const maxTimeoutMs = Math.max(timeoutMs, ...[...run.stacks.keys()].map(getTimeout));
+  const rolloutMs = [...run.stacks.values()].map((stack) => estimateRolloutMs(stack, getTimeout(stack.name), settleMs));
+  // A timer fires at once if it is set for longer than this.
+  const convergeMs = Math.min(maxTimeoutMs + Math.max(0, ...rolloutMs), 2 ** 31 - 1);
   return [
     createFinishHooksStep(run),
     mintSecrets(run),
@@ -20,7 +24,7 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
     materialize(run),
     buildImages(run),
     createHooksStep(run, 'before'),
-    converge(run, maxTimeoutMs),
+    converge(run, convergeMs),
     settle(run, getTimeout),
     createHooksStep(run, 'after'),
     record(run),

@@ -3,6 +3,7 @@ import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
+import { describeRollouts } from '../../../core/diff/rollouts.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { assessHealth } from '../../../core/status/health.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -12,6 +13,7 @@ import type { EngineObserver } from '../engine-observer.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
+import { drainContainers, retireContainers } from './retire.ts';
 
 export class ComposeRuntime implements StackRuntime {
   readonly #deps: Dependencies;
@@ -25,7 +27,7 @@ export class ComposeRuntime implements StackRuntime {
   compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
     const { desired, index, applied } = input;
     return {
-      diff: diffStack(input),
+      diff: describeRollouts(input, diffStack(input)),
       health: assessHealth(desired, listProjectContainers(index, desired.project), applied),
     };
   }
@@ -43,6 +45,7 @@ export class ComposeRuntime implements StackRuntime {
     const { project, projectDir, services } = stack.resolved.desired;
     // Observe again, because a pre hook may have changed the replica count since the stack was evaluated.
     const index = await this.#observer.observe([stack.name]);
+    const run = new ConvergeRun(this.#deps, this.#observer, stack, { signal, note: () => {} });
     for (const [service, after] of replicas) {
       signal.throwIfAborted();
       const containers = listProjectContainers(index, project)
@@ -50,7 +53,7 @@ export class ComposeRuntime implements StackRuntime {
         .sort((a, b) => a.number - b.number);
       // Only Compose can run `pre_stop` hooks. It also removes the containers with the highest numbers.
       const needsCompose = services.some((spec) => spec.name === service && hasComposeHooks(spec));
-      if (!needsCompose) for (const extra of containers.slice(after)) await engine.remove(extra.id, signal);
+      await (needsCompose ? drainContainers : retireContainers)(run, containers.slice(after));
       if (containers.length < after || (needsCompose && containers.length > after)) {
         const model = withReplicaCounts(await stack.resolved.model(signal), new Map([[service, after]]));
         await engine.up({

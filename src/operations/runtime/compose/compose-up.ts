@@ -6,6 +6,7 @@ import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { startsContainer } from '../../../core/diff/stages.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { needsComposeScaleDown, removeContainers } from './removals.ts';
+import { drainContainers, retireContainers } from './retire.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
 
 /** Makes the changes that need Compose, and returns the starts, restarts and signals that are left. */
@@ -34,8 +35,10 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
     const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);
     if (outdated.length === 0) continue;
     if (!canReplaceSingly(run, name, changes)) forced.add(name);
-    else for (const { id } of outdated) if (id) await engine.remove(id, run.signal);
+    else await retireContainers(run, run.listContainersOf(outdated));
   }
+  const stopping = composed.filter(({ repair, service }) => repair === 'remove' || forced.has(service));
+  await drainContainers(run, run.listContainersOf(stopping));
   // Stop dependents first, as Compose does. After a crash, the next diff then finds them stopped and starts them.
   for (const change of dependents) {
     run.beginChange(change);

@@ -1,7 +1,7 @@
 // The state that the parts of one converge share.
 import { CAUSES, type Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
-import { diffNetworks } from '../../../core/diff/networks.ts';
+import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
 import type { Desired, DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
@@ -18,6 +18,7 @@ export class ConvergeRun {
   readonly containers: readonly ObservedContainer[];
   readonly changes: readonly Change[];
   readonly recreatedNetworks: ReadonlySet<string>;
+  readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly note: RunContext['note'];
   readonly #observer: EngineObserver;
@@ -28,8 +29,8 @@ export class ConvergeRun {
     this.desired = evaluated.resolved.desired;
     this.containers = listProjectContainers(evaluated.index, this.desired.project);
     this.changes = evaluated.diff.changes;
-    const { changed, altered } = diffNetworks(this.desired, evaluated.index, this.containers, () => {}, []);
-    this.recreatedNetworks = new Set([...changed, ...altered]);
+    this.recreatedNetworks = listRecreatedNetworks({ desired: this.desired, index: evaluated.index });
+    this.timeoutMs = evaluated.stack.timeoutMs ?? deps.settings.timeoutMs;
     this.signal = ctx.signal;
     this.note = (line) => ctx.note(line);
     this.#observer = observer;
@@ -39,6 +40,10 @@ export class ConvergeRun {
     const service = this.desired.services.find((candidate) => candidate.name === name);
     if (!service) throw new Error(`the desired state has no service ${name}`);
     return service;
+  }
+
+  listContainersOf(changes: readonly Change[]): readonly ObservedContainer[] {
+    return this.containers.filter(({ id }) => changes.some((change) => change.id === id));
   }
 
   /** Logs a change that is about to be made. Throws if the deploy was cancelled. */

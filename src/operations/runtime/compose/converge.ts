@@ -1,13 +1,16 @@
 // Applies the changes of a diff to the engine, each with the smallest call that repairs it. Obstacles are removed first.
-// Then containers are created and started in stages, so that a migration completes before its dependents are touched.
+// Then containers are created and started in stages, so that a migration or a rollout ends before its dependents
+// are touched.
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { affectsProcess, planStages, type Stage, startsContainer } from '../../../core/diff/stages.ts';
+import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { removeContainers, splitRemovals } from './removals.ts';
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
+import { rollOut } from './rollout.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
 import { waitUntilCompleted, waitUntilHealthy } from './wait.ts';
 
@@ -45,7 +48,7 @@ async function waitForDependencies(
 
 async function convergeStage(run: ConvergeRun, stage: Stage, changes: readonly Change[]): Promise<void> {
   const { engine } = run.deps;
-  const rest = await createAndStart(run, changes);
+  const rest = await createAndStart(run, await rollOutServices(run, changes));
   for (const change of rest.filter(({ repair }) => repair === 'start')) {
     run.beginChange(change);
     if (change.id) await engine.start(change.id, run.signal);
@@ -59,6 +62,26 @@ async function convergeStage(run: ConvergeRun, stage: Stage, changes: readonly C
     if (change.id) await engine.kill(change.id, change.argument, run.signal);
   }
   for (const name of stage.migrations) await waitUntilCompleted(run, name);
+}
+
+/** Updates the services that are replaced in batches, and returns the changes that are left. */
+async function rollOutServices(run: ConvergeRun, changes: readonly Change[]): Promise<readonly Change[]> {
+  const names = new Set(changes.filter((change) => change.order).map((change) => change.service));
+  const rest = changes.filter((change) => !names.has(change.service));
+  for (const name of names) {
+    const config = readUpdateConfig(run.getService(name));
+    if (!config) throw new Error(`service ${name} has no update_config`);
+    const own = changes.filter((change) => change.service === name);
+    await removeContainers(
+      run,
+      own.filter(({ repair }) => repair === 'remove'),
+    );
+    for (const change of own.filter(startsContainer)) run.beginChange(change);
+    await rollOut(run, name, config);
+    const remaining = new Set((await run.observeService(name)).map(({ id }) => id));
+    rest.push(...own.filter((change) => !startsContainer(change) && remaining.has(change.id ?? '')));
+  }
+  return rest;
 }
 
 async function restartContainers(run: ConvergeRun, changes: readonly Change[]): Promise<void> {

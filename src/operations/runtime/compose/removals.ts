@@ -3,6 +3,7 @@ import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { holdsPortOf, listAwaitedOneShots, type Stage } from '../../../core/diff/stages.ts';
 import type { ConvergeRun } from './converge-run.ts';
+import { retireContainers } from './retire.ts';
 
 interface Removals {
   /** These may be in the way of anything else. */
@@ -14,7 +15,9 @@ interface Removals {
 /** Scale-downs are in neither list, because they belong to the stage of their service. */
 export function splitRemovals(run: ConvergeRun, stages: readonly Stage[]): Removals {
   const { applied, diff } = run.evaluated;
-  const early = stages.slice(0, -1).flatMap((stage) => [...stage.services].map((name) => run.getService(name)));
+  const early = stages
+    .slice(0, stages.findLastIndex((stage) => stage.migrations.length > 0) + 1)
+    .flatMap((stage) => [...stage.services].map((name) => run.getService(name)));
   const canWait = (change: Change): boolean => {
     const container = run.containers.find(({ id }) => id === change.id);
     if (change.cause !== 'service-removed' || !container || !applied || early.length === 0) return false;
@@ -33,8 +36,10 @@ export const needsComposeScaleDown = (run: ConvergeRun, { cause, service }: Chan
   cause === 'scaled-down' && hasComposeHooks(run.getService(service));
 
 export async function removeContainers(run: ConvergeRun, changes: readonly Change[]): Promise<void> {
+  const isReplica = ({ cause }: Change): boolean => cause === 'scaled-down' || cause === 'leftover';
   for (const change of changes) {
     run.beginChange(change);
-    if (change.id) await run.deps.engine.remove(change.id, run.signal);
+    if (change.id && !isReplica(change)) await run.deps.engine.remove(change.id, run.signal);
   }
+  await retireContainers(run, run.listContainersOf(changes.filter(isReplica)));
 }

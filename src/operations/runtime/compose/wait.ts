@@ -1,4 +1,4 @@
-// Waits for containers between the stages of a converge. The deploy step's deadline limits each wait.
+// Waits for containers between the stages of a converge. The deploy step's deadline limits all waits together.
 import { Fault, type FaultCode } from '../../../core/fault.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { readLogTail } from '../log-tail.ts';
@@ -41,6 +41,38 @@ export async function waitUntilHealthy(run: ConvergeRun, service: string): Promi
     for (const container of containers) await assertNotFailed(run, container);
     if (containers.every(isReady)) return;
     await run.deps.clock.sleep(POLL_MS, run.signal);
+  }
+}
+
+/** Waits until new containers are healthy, or running if they have no healthcheck, and have stayed so for a while. */
+export async function waitUntilStable(
+  run: ConvergeRun,
+  service: string,
+  added: readonly ObservedContainer[],
+  monitorMs: number,
+): Promise<void> {
+  if (added.length === 0) return;
+  const { clock } = run.deps;
+  run.note(`wait until ${added.map(({ name }) => name).join(', ')} ${added.length === 1 ? 'is' : 'are'} healthy`);
+  const ids = new Set(added.map(({ id }) => id));
+  const deadlineMs = clock.nowMs() + run.timeoutMs;
+  let readySinceMs: number | null = null;
+  for (;;) {
+    const containers = (await run.observeService(service)).filter(({ id }) => ids.has(id));
+    if (containers.length < added.length)
+      throw new Fault('SERVICE_CRASHED', `a new container of service ${service} was removed`, { data: { service } });
+    for (const container of containers) {
+      await assertNotFailed(run, container);
+      if (container.state === 'restarting' || (container.detail?.restartCount ?? 0) > 0)
+        throw await createContainerFault(run, 'SERVICE_CRASHED', container, 'restarted unexpectedly');
+    }
+    const starting = containers.find((container) => !isReady(container));
+    const nowMs = clock.nowMs();
+    if (starting && nowMs >= deadlineMs)
+      throw await createContainerFault(run, 'SERVICE_UNHEALTHY', starting, 'did not become healthy in time');
+    readySinceMs = starting ? null : (readySinceMs ?? nowMs);
+    if (readySinceMs !== null && nowMs - readySinceMs >= monitorMs) return;
+    await clock.sleep(POLL_MS, run.signal);
   }
 }
 

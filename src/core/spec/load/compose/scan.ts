@@ -5,6 +5,7 @@ import type { Diagnostic, Place } from '../../diagnostic.ts';
 import { isSecretRef, parseMint } from '../../ref.ts';
 import { didYouMean } from '../../suggest.ts';
 import type { Parsed, Path } from '../../yaml.ts';
+import { type Drain, parseDrain } from './drain.ts';
 
 export type ReferenceKind = 'include' | 'extends' | 'env_file' | 'label_file' | 'config' | 'secret' | 'bind' | 'build';
 
@@ -25,6 +26,7 @@ export interface Extension {
   readonly oneShot?: boolean;
   /** Whether SOPS files that the service mounts are decrypted. */
   readonly decrypt?: boolean;
+  readonly drain?: Drain;
 }
 
 export interface ComposeScan {
@@ -214,7 +216,8 @@ export function parseServiceExtension(
     if (key === 'oneShot' || key === 'decrypt') {
       if (typeof item === 'boolean') value = { ...value, [key]: item };
       else reportError([key], 'value', `wrong type for \`x-windlass.${key}\``, 'expected true or false');
-    } else if (key === 'onFileChange') {
+    } else if (key === 'drain') value = { ...value, drain: parseDrain(item, reportError) };
+    else if (key === 'onFileChange') {
       const signal = typeof item === 'string' ? /^signal:((?:SIG)?[A-Z][A-Z0-9+-]{0,15})$/.exec(item) : null;
       const kind = FILE_CHANGES.find((candidate) => candidate === item);
       if (signal) value = { ...value, onFileChange: { kind: 'signal', signal: signal[1] ?? '' } };
@@ -234,8 +237,8 @@ export function parseServiceExtension(
         [key],
         'key',
         `unknown key \`${key}\` in \`x-windlass\``,
-        'expected one of onFileChange, oneShot, decrypt',
-        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt']),
+        'expected one of onFileChange, oneShot, decrypt, drain',
+        didYouMean(key, ['onFileChange', 'oneShot', 'decrypt', 'drain']),
       );
   }
   return { value, diagnostics };

@@ -1,0 +1,115 @@
+// Replaces the outdated containers of one service in batches, as its `deploy.update_config` asks. Nothing is stored:
+// after a crash, the next diff names the containers that are still outdated, and all others are new.
+import { isBroken } from '../../../core/diff/overlap.ts';
+import { readUpdateConfig, type UpdateConfig } from '../../../core/diff/update-config.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { withReplicaCounts } from '../../resolve/replica-counts.ts';
+import type { ConvergeRun } from './converge-run.ts';
+import { readDrain, retireContainers } from './retire.ts';
+import { applyOwners, listPendingOwners } from './volume-owners.ts';
+import { waitUntilStable } from './wait.ts';
+
+const CLEANUP_MS = 60_000;
+
+export async function rollOut(run: ConvergeRun, name: string, config: UpdateConfig): Promise<void> {
+  const { replicas } = run.getService(name);
+  const outdated = new Set(
+    run.changes.filter(({ repair, service }) => repair === 'recreate' && service === name).map(({ id }) => id),
+  );
+  const containers = await run.observeService(name);
+  // A stopped container serves nothing, and `up` would start it. A broken new one is left from an earlier attempt.
+  const useless = containers.filter((container) =>
+    outdated.has(container.id) ? container.state !== 'running' : isBroken(container),
+  );
+  await retireContainers(run, useless);
+  const usable = containers.filter((container) => !useless.includes(container));
+  const old = usable
+    .filter(({ id }) => outdated.has(id))
+    .sort((a, b) => Number(isBroken(b)) - Number(isBroken(a)) || a.number - b.number);
+  const rollout = new Rollout(run, name, config, outdated);
+
+  // Missing and unchecked replicas come first, so that stop-first never takes away more than one batch.
+  const startsFirst = config.order === 'start-first';
+  const isIncomplete = old.length < replicas && !old.some(isBroken);
+  if (old.length === 0 || (!startsFirst && isIncomplete))
+    await rollout.launch(old.length, replicas - old.length, false);
+  while (old.length > 0) {
+    const batch = old.splice(0, config.parallelism);
+    if (startsFirst) await rollout.launch(old.length + batch.length, replicas - old.length, true);
+    run.note(`remove ${batch.map((container) => container.name).join(', ')}`);
+    await retireContainers(run, batch);
+    if (!startsFirst) await rollout.launch(old.length, replicas - old.length, false);
+    if (old.length > 0 && config.delayMs > 0) await run.deps.clock.sleep(config.delayMs, run.signal);
+  }
+}
+
+class Rollout {
+  readonly #run: ConvergeRun;
+  readonly #name: string;
+  readonly #config: UpdateConfig;
+  /** The IDs of the outdated containers, and of the new ones that have proved stable. */
+  readonly #known: Set<string | null>;
+
+  constructor(run: ConvergeRun, name: string, config: UpdateConfig, outdated: ReadonlySet<string | null>) {
+    this.#run = run;
+    this.#name = name;
+    this.#config = config;
+    this.#known = new Set(outdated);
+  }
+
+  /** Adds containers until `newCount` new ones exist beside the old ones, and waits until they are stable. */
+  async launch(oldCount: number, newCount: number, removesOnFailure: boolean): Promise<void> {
+    const run = this.#run;
+    const before = await run.observeService(this.#name);
+    const input = await run.buildUpInput([this.#name]);
+    // A lower count would make Compose choose containers to remove.
+    const count = Math.max(before.length, oldCount + newCount);
+    const up = { ...input, model: withReplicaCounts(input.model, new Map([[this.#name, count]])) };
+    try {
+      const owners = listPendingOwners(run, new Set([this.#name]));
+      if (owners.length > 0) {
+        await run.deps.engine.up({ ...up, noStart: true });
+        await applyOwners(run, owners);
+      }
+      await run.deps.engine.up(up);
+      const added = await this.#observeUnchecked();
+      await waitUntilStable(run, this.#name, added, this.#config.monitorMs ?? run.deps.settings.settleMs);
+      for (const { id } of added) this.#known.add(id);
+    } catch (error) {
+      // If the cleanup fails too, the next diff finds the containers. The first error is the one to report.
+      if (removesOnFailure) await this.#removeFailed(before).catch(() => {});
+      throw error;
+    }
+  }
+
+  async #observeUnchecked(): Promise<readonly ObservedContainer[]> {
+    return (await this.#run.observeService(this.#name)).filter(({ id }) => !this.#known.has(id));
+  }
+
+  /** Keeps the healthy containers of an earlier attempt, because those may have replaced old ones already. */
+  async #removeFailed(before: readonly ObservedContainer[]): Promise<void> {
+    for (const container of await this.#observeUnchecked()) {
+      const isServing = container.state === 'running' && ['healthy', 'none'].includes(container.health);
+      if (isServing && before.some(({ id }) => id === container.id)) continue;
+      this.#run.note(`remove ${container.name}: the update failed, and the old containers keep running`);
+      // The deploy's own signal may be the reason for the failure.
+      await this.#run.deps.engine.remove(container.id, AbortSignal.timeout(CLEANUP_MS));
+    }
+  }
+}
+
+/** The time that batches and drains may add to a converge. Each batch gets the stack's timeout to become healthy. */
+export function estimateRolloutMs(evaluated: EvaluatedStack, timeoutMs: number, settleMs: number): number {
+  let total = 0;
+  for (const service of evaluated.resolved.desired.services) {
+    if (!evaluated.diff.changes.some((change) => change.service === service.name)) continue;
+    const config = readUpdateConfig(service);
+    const drain = readDrain(evaluated, service.name);
+    // The extra batch covers leftovers and a scale-down.
+    const batches = 1 + Math.ceil(service.replicas / (config?.parallelism ?? Math.max(1, service.replicas)));
+    if (config) total += batches * (timeoutMs + config.delayMs + (config.monitorMs ?? settleMs));
+    if (drain) total += batches * (drain.delayMs + (drain.command ? drain.timeoutMs : 0));
+  }
+  return total;
+}
