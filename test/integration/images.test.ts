@@ -76,6 +76,21 @@ describe('an image of a private registry', () => {
     expect(await deploy({ web: `image: "${publish(user).image}"` })).toBe(user);
   });
 
+  it("is pulled and built upon with a credential helper that needs the caller's environment", async () => {
+    const [pulled, base] = [publish('helper').image, publish('base').image];
+    const script = `[ "$1" = get ] || { echo {}; exit; }\nprintf '{"Username":"ci","Secret":"%s"}' "\${WLT_PASSWORD:?}"`;
+    writeFileSync(join(fleet.dir, 'docker-credential-wlt'), `#!/bin/sh\n${script}\n`, { mode: 0o700 });
+    writeFileSync(join(fleet.dir, 'config.json'), JSON.stringify({ credHelpers: { [address]: 'wlt' } }));
+    vi.stubEnv('PATH', `${fleet.dir}:${process.env['PATH']}`);
+    vi.stubEnv('WLT_PASSWORD', REGISTRY_PASSWORD);
+    expect(await deploy({ web: `image: "${pulled}"` })).toBe('helper');
+    // The build argument shows that the Compose file cannot read the variable.
+    fleet.push({
+      [`stacks/${STACK}/Dockerfile`]: `FROM ${base}\nARG WLT_PASSWORD=hidden\nLABEL ${STACK}=$WLT_PASSWORD\n`,
+    });
+    expect(await deploy({ web: 'build: { context: ., args: [WLT_PASSWORD] }' })).toBe('hidden');
+  });
+
   it('that is pinned by tag and digest is deployed once', async () => {
     const { image, digest } = publish('pinned');
     expect(await deploy({ web: `image: "${image}@${digest}"` })).toBe('pinned');

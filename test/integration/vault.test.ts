@@ -1,8 +1,10 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Kv2Input, openKv2 } from '../../src/adapters/vault/kv2.ts';
+import { createTokenRenewal } from '../../src/adapters/vault/token-renewal.ts';
 import type { Vault } from '../../src/ports/vault.ts';
 import { clock, policy, redactor, testVault } from '../contract/vault-contract.ts';
 import { findServerProgram, type RunningServer, startVault, VAULT_TOKEN } from '../servers.ts';
+import { SimulatedClock } from '../sim/simulated-clock.ts';
 
 const program = findServerProgram('vault');
 let server: RunningServer | null = null;
@@ -52,6 +54,39 @@ describe('a real KV v2 store', () => {
     const second = await openOnServer().mint('db', 'fleet', policy);
     expect(second).not.toBe(first);
     expect(await openOnServer().find('db', ['fleet'])).toBe(second);
+  });
+
+  it('uses and lists a secret until its deletion time, whatever the local clock says', async () => {
+    await api('POST', `secret/metadata/windlass/${folders}/fleet/db`, { delete_version_after: '1h' });
+    const minted = await openOnServer().mint('db', 'fleet', policy);
+    const vault = openOnServer({ clock: new SimulatedClock({ startMs: Date.now() + 86_400_000 }) });
+    expect(await vault.find('db', ['fleet'])).toBe(minted);
+    expect(await vault.mark('db', ['fleet'])).not.toBeNull();
+    expect(await vault.list()).toMatchObject([{ key: 'db', scope: 'fleet' }]);
+  });
+
+  it.each([
+    ['periodic', { period: '1h' }],
+    ['renewable', { ttl: '1h' }],
+  ])('renews a %s token', async (id, lifetime) => {
+    await api('POST', 'auth/token/create', { id, policies: ['default'], ...lifetime });
+    const address = `http://127.0.0.1:${server?.port}`;
+    const renewal = createTokenRenewal({ address, token: () => id, redactor }, new SimulatedClock());
+    const warnings: string[] = [];
+    await renewal.start((message) => warnings.push(message));
+    await renewal.stop();
+    const lookup = await fetch(`${address}/v1/auth/token/lookup-self`, { headers: { 'X-Vault-Token': id } });
+    expect(await lookup.json()).toMatchObject({ data: { last_renewal_time: expect.any(Number) } });
+    expect(warnings).toEqual([]);
+  });
+
+  it('does not warn about a root token, which needs no renewal', async () => {
+    const connection = { address: `http://127.0.0.1:${server?.port}`, token: () => VAULT_TOKEN, redactor };
+    const renewal = createTokenRenewal(connection, new SimulatedClock());
+    const warnings: string[] = [];
+    await renewal.start((message) => warnings.push(message));
+    await renewal.stop();
+    expect(warnings).toEqual([]);
   });
 
   it('accepts writes under cas_required', async () => {

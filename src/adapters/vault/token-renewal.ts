@@ -25,7 +25,7 @@ const MIN_INTERVAL_MS = 500;
 const MAX_INTERVAL_MS = 3_600_000;
 const RETRY_MS = 10_000;
 const DENIED_RETRY_MS = 300_000;
-const STOP_GRACE_MS = 1_000;
+const STOP_GRACE_MS = 3_000;
 
 export function createTokenRenewal(connection: VaultConnection, clock: Clock): TokenRenewal {
   const client = openVaultClient(connection);

@@ -85,6 +85,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
   const running = findController(ctx);
   if (running)
     throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
+  void deps.vault?.keepAlive?.((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
   return new Controller({
     deps,
     ...input,

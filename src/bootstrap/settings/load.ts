@@ -81,7 +81,7 @@ function listUnsupported(config: Controller | null): readonly string[] {
       .map((name) => `nodes.${name}`),
     ...(vault?.kind === 'openbao'
       ? []
-      : (['address', 'mount', 'prefix', 'tokenFile'] as const)
+      : (['address', 'mount', 'prefix', 'tokenFile', 'namespace', 'caFile'] as const)
           .filter((key) => vault?.[key] !== undefined)
           .map((key) => `vault.${key} without vault.kind: openbao`)),
     ...(vault?.kind === 'sops' ? ['vault.kind: sops (ref+sops works with each kind)'] : []),

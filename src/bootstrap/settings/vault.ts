@@ -17,11 +17,15 @@ export function parseVault(config: Controller | null): Pick<DependencyOptions, '
     : {};
   const file = vault?.identityFile === undefined ? {} : { identityFile: resolve(vault.identityFile) };
   if (vault?.kind !== 'openbao') return { ...providers, vault: { kind: 'embedded', ...file } };
-  const { address, tokenFile, mount = 'secret', prefix = 'windlass' } = vault;
+  const { address, tokenFile, namespace, caFile, mount = 'secret', prefix = 'windlass' } = vault;
   if (address === undefined)
     throw new UsageError(
       'windlass.yaml: vault.kind: openbao requires vault.address\n  help     set it to the URL of the vault',
     );
   const token = tokenFile === undefined ? {} : { tokenFile: resolve(tokenFile) };
-  return { ...providers, vault: { kind: 'openbao', address, mount, prefix, ...file, ...token } };
+  const connection = {
+    ...(namespace === undefined ? {} : { namespace }),
+    ...(caFile === undefined ? {} : { caFile: resolve(caFile) }),
+  };
+  return { ...providers, vault: { kind: 'openbao', address, mount, prefix, ...file, ...token, ...connection } };
 }

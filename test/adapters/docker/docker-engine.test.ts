@@ -217,6 +217,15 @@ describe('a pull', () => {
   });
 
   test('fails on an error in the progress stream', async () => {
+    for (const [errorDetail, code] of [
+      [{ message: 'manifest unknown' }, 'IMAGE_MISSING'],
+      [{ message: 'failed to resolve reference "r/x:1": r/x:1: not found' }, 'IMAGE_MISSING'],
+      [{ message: 'unexpected EOF' }, 'IMAGE_PULL_FAILED'],
+      [{ code: 500 }, 'IMAGE_PULL_FAILED'],
+    ]) {
+      respondWith({ status: 'Pulling' }, { errorDetail });
+      await expect(runtime.pull('r/x:1', AbortSignal.timeout(10_000))).rejects.toMatchObject({ code });
+    }
     respondWith({ status: 'Pulling' }, { error: 'connection reset by peer', errorDetail: {} });
     await expect(pull('a:1')).rejects.toMatchObject({ code: 'IMAGE_PULL_FAILED', data: { image: 'a:1' } });
     respondWith({ error: 'manifest unknown: manifest unknown' });

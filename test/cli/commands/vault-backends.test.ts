@@ -71,6 +71,18 @@ describe('a KV v2 store', () => {
     expect(store.secrets.size).toBe(0);
   });
 
+  it('sends the namespace, and renews the token even in a short command', async () => {
+    openbao(', namespace: admin/team');
+    const namespaces = new Set<unknown>();
+    store.misbehave = (request, response) => {
+      namespaces.add(request.headers['x-vault-namespace']);
+      response.writeHead(404).end('{"errors":[]}');
+    };
+    expect((await windlass('vault list', { env: { WINDLASS_VAULT_TOKEN: store.token } })).code).toBe(0);
+    expect([...namespaces]).toEqual(['admin/team']);
+    expect(store.requests).toContain('POST /v1/auth/token/renew-self');
+  });
+
   it('uses the token from the environment and the configured mount and prefix', async () => {
     await store.close();
     store = await startKv2('kv/team');

@@ -117,6 +117,14 @@ const Vault = Type.Object(
       }),
     ),
     tokenFile: Type.Optional(Path),
+    namespace: Type.Optional(
+      Type.String({
+        pattern: '^[A-Za-z0-9_][A-Za-z0-9_.-]*(?:/[A-Za-z0-9_][A-Za-z0-9_.-]*)*/?$',
+        maxLength: 500,
+        description: 'the namespace that contains the mount, such as `admin/team`',
+      }),
+    ),
+    caFile: Type.Optional(Path),
   },
   { ...strict, description: 'the secret store' },
 );
