@@ -14,6 +14,8 @@ const SECONDS: Readonly<Record<string, number>> = {
   'e2e/drift': 87,
   'e2e/controller': 83,
   'integration/request-created-stacks': 72,
+  'integration/contract-compose5': 90,
+  'integration/contract-engine28': 80,
   'integration/recover': 68,
   'integration/drill': 67,
   'integration/payload': 63,

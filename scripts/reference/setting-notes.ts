@@ -111,6 +111,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       address: 'the URL of the OpenBao or Vault server',
       mount: ['the KV v2 mount', 'secret'],
       tokenFile: 'a file with the token for the server',
+      caFile: "a PEM file with the CA certificates of the server; it replaces the default CAs",
     }),
     'secrets.directory': 'the directory that `ref+file` reads from',
     ...under('archives', {

@@ -1,0 +1,23 @@
+// Runs the engine contract with Compose 5.5 on Engine 28 or newer with the containerd image store.
+import { execFileSync } from 'node:child_process';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { useCompose5 } from '../versions/compose5.ts';
+import { type PrivateEngine, startPrivateEngine } from '../versions/private-engine.ts';
+
+useCompose5();
+
+let engine: PrivateEngine | undefined;
+beforeAll(async () => {
+  engine = await startPrivateEngine({ images: ['windlass-test/busybox:1', 'windlass-test/web:1'] });
+  vi.stubEnv('DOCKER_HOST', engine.host);
+}, 300_000);
+afterAll(() => engine?.stop());
+
+test('runs on Engine 28 or newer with the containerd image store', () => {
+  const info = JSON.parse(execFileSync('docker', ['info', '--format', 'json'], { encoding: 'utf8' }));
+  expect(Number.parseInt(info.ServerVersion, 10)).toBeGreaterThanOrEqual(28);
+  expect(info.DriverStatus).toContainEqual(['driver-type', 'io.containerd.snapshotter.v1']);
+});
+
+await import('../contract/container-engine.test.ts');
+await import('../contract/shared-paths.test.ts');
