@@ -77,7 +77,7 @@ export const FAULTS = {
   },
   STACK_RENAMED: {
     retry: 'manual',
-    help: 'to keep the data, set `name` in stack.yaml to the old name. If this really is a new stack, run `windlass prune OLD_NAME`: the old data is kept, and the new stack starts without it',
+    help: 'to keep the data, set `name` in stack.yaml to the old name, and keep the old folder if data is mounted from it. If this really is a new stack, run `windlass prune OLD_NAME`: the old data is kept, and the new stack starts without it',
   },
   PROJECT_CONFLICT: {
     retry: 'manual',

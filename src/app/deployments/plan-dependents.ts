@@ -6,11 +6,12 @@ import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 
-/** `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
+/** `pruned` are project names. `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
 export async function planDependents(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],
   index: ObservedIndex,
+  pruned: readonly string[],
   select: (evaluations: readonly StackEvaluation[]) => readonly EvaluatedStack[],
 ): Promise<readonly StackEvaluation[]> {
   const dependents = evaluations.filter(
@@ -27,8 +28,8 @@ export async function planDependents(
       const others = work
         .filter(({ name }) => name !== dependent.name)
         .map(({ resolved, diff }) => ({ desired: resolved.desired, changes: diff.changes }));
-      if (others.length === 0) continue;
-      const { diff } = await ctx.evaluator.reevaluate(dependent, predictContainers(index, others));
+      if (others.length + pruned.length === 0) continue;
+      const { diff } = await ctx.evaluator.reevaluate(dependent, predictContainers(index, others, pruned));
       planned = planned.map((evaluation) => {
         if (evaluation.name !== dependent.name || evaluation.kind !== 'evaluated') return evaluation;
         isChanged ||= JSON.stringify(diff.changes) !== JSON.stringify(evaluation.diff.changes);

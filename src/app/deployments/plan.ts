@@ -76,9 +76,21 @@ export async function createPlan(
   });
   const held = await findHolds(ctx, separate, snapshot, withoutData);
   const policy = { ...MANUAL_POLICY, obeysWindows };
-  const evaluations = await planDependents(ctx, separate, index, (all) => selectWork(ctx, all, held, policy).work);
+  const handovers = await findAllHandovers(ctx, separate, index, outgoing);
+  const deployable = new Set(selectWork(ctx, separate, held, policy).work.map(({ name }) => name));
+  const pruned = outgoing
+    .filter((applied) =>
+      handovers.every(({ predecessor, successor }) => predecessor !== applied || deployable.has(successor)),
+    )
+    .map(({ project }) => project);
+  const evaluations = await planDependents(
+    ctx,
+    separate,
+    index,
+    pruned,
+    (all) => selectWork(ctx, all, held, policy).work,
+  );
   const { work, waiting } = selectWork(ctx, evaluations, held, policy);
-  const handovers = await findAllHandovers(ctx, evaluations, index, outgoing);
   const layers = orderStacks(snapshot.fleet.stacks, work);
   const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
   const uninstallHooks = await previewUninstallHooks(ctx, prunePlan);

@@ -5,6 +5,7 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { Call, Detailed, StackInput } from '../call.ts';
+import { notifyController } from '../system/controller-link.ts';
 import type { FaultSummary } from './plan-result.ts';
 import { previewPrune, pruneStacks } from './prune.ts';
 
@@ -57,6 +58,8 @@ export async function confirmPrune(
   { stop, signal }: Call,
 ): Promise<Detailed<PruneResult, ReadonlyMap<string, Fault>>> {
   const { removed, failures } = await pruneStacks(ctx, digest, stop, signal, stacks);
+  // A new stack may be waiting for a name, a port or the removal of its former self.
+  if (removed.length > 0) await notifyController(ctx, '');
   return {
     result: { removed, failures: [...failures].map(([stack, { code, message }]) => ({ stack, code, message })) },
     details: failures,

@@ -17,11 +17,21 @@ export const renewsNamespaces = ({ repair }: Change): boolean =>
   repair === 'create' || repair === 'recreate' || repair === 'start' || repair === 'restart';
 
 /**
- * Returns the observation as it will be after the changes. Only what a joining container depends on is predicted: the
- * ID, the start time and the mounts.
+ * Returns the observation as it will be after the changes, and without the `pruned` projects. Only what a joining
+ * container depends on is predicted: the ID, the start time and the mounts.
  */
-export function predictContainers(index: ObservedIndex, plans: readonly PlannedChanges[]): ObservedIndex {
-  const containers = new Map(index.observed.containers.map((container) => [container.id, container]));
+export function predictContainers(
+  index: ObservedIndex,
+  plans: readonly PlannedChanges[],
+  pruned: readonly string[],
+): ObservedIndex {
+  const removed = new Set(
+    plans.flatMap(({ changes }) => changes.filter(({ repair }) => repair === 'remove').map(({ id }) => id)),
+  );
+  const remaining = index.observed.containers.filter(
+    ({ id, project }) => !removed.has(id) && !pruned.includes(project),
+  );
+  const containers = new Map(remaining.map((container) => [container.id, container]));
   for (const { desired, changes } of plans)
     for (const change of changes.filter(renewsNamespaces)) {
       const service = desired.services.find(({ name }) => name === change.service);

@@ -12,6 +12,7 @@ import { getTreeDir } from '../resolve/paths.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
 const MAX_FILES_SHOWN = 5;
+const MAX_FILES_SEARCHED = 10_000;
 
 const formatFiles = (stranded: readonly string[]): string =>
   `${stranded.join(', ')}${stranded.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
@@ -28,6 +29,7 @@ export async function checkStrandedData(deps: Dependencies, evaluated: Evaluated
     return (
       checkLostSecrets(deps, evaluated) ??
       (await checkMovedFolder(deps, evaluated)) ??
+      (await checkReinstalledElsewhere(deps, evaluated)) ??
       (await checkMovedOverlayData(deps, evaluated)) ??
       (await checkAdoption(deps, evaluated))
     );
@@ -85,6 +87,40 @@ async function checkMovedFolder(
         `the folder of ${name} moved, and ${formatFiles(stranded)} would stay behind in ${folder}; the new location is ${to}`,
         { data: { stack: name, from: folder, to, left: stranded } },
       );
+  }
+  return null;
+}
+
+/**
+ * A stack that moves out of discovery is pruned, which deletes the record of its folder. When it returns, its data is
+ * recognised by the path below the project folder.
+ */
+async function checkReinstalledElsewhere(
+  { files, settings }: Dependencies,
+  { name, applied, attempt, resolved }: EvaluatedStack,
+): Promise<Fault | null> {
+  const directory = getTreeDir(settings.stateDir, name);
+  if (applied || attempt || !(await files.exists(directory))) return null;
+  const { projectDir } = resolved.desired;
+  const query = { directory, written: {}, folder: directory, except: projectDir, limit: MAX_FILES_SEARCHED };
+  const leftovers = (await files.listUntracked(query)).map((path) => join(directory, path));
+  if (leftovers.length === 0) return null;
+  const sources = listMountSources(await resolved.modelText());
+  const unmounted = leftovers.filter((file) => !sources.some(({ path }) => isBelow(file, resolve(path))));
+  for (const { path, isWritable } of sources) {
+    const to = resolve(path);
+    if (!isWritable || to === projectDir || !isBelow(to, projectDir) || (await files.exists(to))) continue;
+    const suffix = to.slice(projectDir.length);
+    for (const file of unmounted) {
+      const position = `${file}/`.indexOf(`${suffix}/`, directory.length);
+      if (position < 0) continue;
+      const from = file.slice(0, position + suffix.length);
+      return new Fault(
+        'DATA_LEFT_BEHIND',
+        `the folder of ${name} moved since it was last deployed, and its data would stay behind in ${from}; the new location is ${to}`,
+        { data: { stack: name, from, to } },
+      );
+    }
   }
   return null;
 }

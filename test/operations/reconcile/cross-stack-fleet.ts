@@ -16,7 +16,7 @@ export async function deployFleet(files: Record<string, string>, sim = new SimEn
   });
   const run = (line: string) => windlass(sim, line.split(' '));
   const plan = async (...stacks: string[]): Promise<PlanResult> =>
- JSON.parse((await windlass(sim, ['plan', ...stacks, '-o', 'json'])).out);
+    JSON.parse((await windlass(sim, ['plan', ...stacks, '-o', 'json'])).out);
   const fleet = {
     sim,
     run,

@@ -9,6 +9,7 @@ const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
 const STATELESS = `services:\n  db: { ${IMAGE} }\n`;
 const withVolume = (definition = '{}', service = 'db') =>
   `services:\n  ${service}: { ${IMAGE}, volumes: ["data:/data"] }\nvolumes: { data: ${definition} }\n`;
+const INVALID = `services:\n  db: { ${IMAGE}, imgae: typo }\n`;
 const WITH_FOLDER = `services:\n  db: { ${IMAGE}, volumes: ["./data:/data"] }\n`;
 const moved = (compose: string) => ({ old: null, 'new/compose.yaml': compose });
 
@@ -29,7 +30,10 @@ describe('a renamed stack with a volume', () => {
   ])('is refused after %s, and the old stack keeps running', async (_name, change) => {
     const { sim, run, planStack } = await deployFleet({ 'old/compose.yaml': withVolume() });
     sim.source.push(change);
-    expect(await planStack('new')).toMatchObject({ code: 'STACK_RENAMED', message: expect.stringContaining('old_data') });
+    expect(await planStack('new')).toMatchObject({
+      code: 'STACK_RENAMED',
+      message: expect.stringContaining('old_data'),
+    });
     sim.world.clearCalls();
     expect((await run('apply --yes')).code).toBe(1);
     expect(sim.world.mutatingCalls()).toEqual([]);
@@ -65,7 +69,7 @@ describe('a renamed stack with a volume', () => {
   it('is not pruned by the controller while the new stack is invalid or refused', async () => {
     const fleet = await deployFleet({ 'old/compose.yaml': withVolume() });
     await fleet.startController();
-    fleet.sim.source.push(moved('services: ['));
+    fleet.sim.source.push(moved(INVALID));
     await fleet.until(() => fleet.getReady('new')?.status === 'False');
     fleet.sim.source.push({ 'new/compose.yaml': withVolume() });
     await fleet.until(() => fleet.getReady('new')?.reason === 'Conflict');
@@ -94,10 +98,10 @@ describe('a removed stack with a volume', () => {
 
   it('is pruned although a stack that was declared beside it is invalid', async () => {
     const { sim, run, listRunning } = await deployFleet({ 'old/compose.yaml': withVolume() });
-    sim.source.push({ 'broken/compose.yaml': 'services: [' });
+    sim.source.push({ 'broken/compose.yaml': INVALID });
     await run('apply --yes');
     sim.source.push({ old: null });
-    console.log(sim.deps.store.conditions('old')[0], await run('apply --yes'));
+    await run('apply --yes');
     expect(listRunning('old')).toEqual([]);
   });
 });
@@ -106,7 +110,9 @@ describe('a renamed stack with a mounted folder', () => {
   it.each(['state directory', 'overlay'])('is refused until its data in the %s is moved', async (place) => {
     const sim = new SimEnvironment();
     const locate = (stack: string): string =>
-      place === 'overlay' ? join(sim.dir, 'host', stack, 'data') : join(sim.dir, 'stacks', stack, 'tree', stack, 'data');
+      place === 'overlay'
+        ? join(sim.dir, 'host', stack, 'data')
+        : join(sim.dir, 'stacks', stack, 'tree', stack, 'data');
     if (place === 'overlay') {
       write(join(locate('old'), 'db'));
       sim.useOverlay(join(sim.dir, 'host'));
@@ -122,6 +128,19 @@ describe('a renamed stack with a mounted folder', () => {
     expect(sim.world.container('new-db-1').spec.mounts.map(({ source }) => source)).toEqual([locate('new')]);
   });
 
+  it('is refused when it returns in another folder after it was pruned', async () => {
+    const { sim, planStack, converge } = await deployFleet({ 'old/compose.yaml': WITH_FOLDER });
+    const tree = join(sim.dir, 'stacks/old/tree');
+    write(join(tree, 'old/data/db'));
+    sim.source.push({ old: null });
+    await converge();
+    sim.source.push({ 'stacks/old/compose.yaml': WITH_FOLDER });
+    expect(await planStack('old')).toMatchObject({ code: 'DATA_LEFT_BEHIND' });
+    mkdirSync(join(tree, 'stacks/old'), { recursive: true });
+    renameSync(join(tree, 'old/data'), join(tree, 'stacks/old/data'));
+    await converge();
+  });
+
   it('is followed if the folder holds only tracked files', async () => {
     const { sim, converge, listRunning } = await deployFleet({ 'old/compose.yaml': WITH_FOLDER, 'old/data/a': 'a' });
     sim.source.push({ ...moved(WITH_FOLDER), 'new/data/a': 'a' });
@@ -135,7 +154,10 @@ describe('a renamed stack without data', () => {
     ['`prune: false`', { 'old/stack.yaml': `${STACK}prune: false\n` }, {}],
     ['the prune guard', { 'other/compose.yaml': 'services:\n  w: { image: windlass-test/web:1 }\n' }, { other: null }],
   ])('waits while %s keeps the old one', async (_name, files, removed) => {
-    const { sim, run, planStack, prune, converge, listRunning } = await deployFleet({ 'old/compose.yaml': STATELESS, ...files });
+    const { sim, run, planStack, prune, converge, listRunning } = await deployFleet({
+      'old/compose.yaml': STATELESS,
+      ...files,
+    });
     sim.source.push({ ...moved(STATELESS), ...removed });
     expect(await planStack('new')).toMatchObject({ code: 'STACK_RENAMED' });
     await run('apply --yes');
