@@ -103,6 +103,20 @@ describe('a container that another stack joins', () => {
     expect((await plan('vpn')).stacks).toMatchObject([{ warnings: [expect.stringContaining('stack app')] }]);
   });
 
+  it('warns its dependent when it is pruned', async () => {
+    const { sim, planStack } = await deployFleet({ ...vpn(1), ...joining('app', 'vpn') });
+    sim.source.push({ vpn: null });
+    expect(await planStack('app')).toMatchObject({ changes: [], warnings: [expect.stringContaining('vpn-w-1')] });
+  });
+
+  it('is followed when its stack is renamed and it keeps its container name', async () => {
+    const named = `services:\n  w: { ${IMAGE}, container_name: vpn-w-1 }\n`;
+    const { sim, planStack, converge } = await deployFleet({ 'old/compose.yaml': named, ...joining('app', 'vpn') });
+    sim.source.push({ old: null, 'new/compose.yaml': named });
+    expect(await planStack('app')).toMatchObject({ changes: [{ cause: 'stranger-replaced' }] });
+    await converge();
+  });
+
   it('is rejoined under the controller despite `drift: warn`, unless it was restarted manually', async () => {
     const { sim, startController, until, getReady } = await deployFleet({
       ...vpn(1),
