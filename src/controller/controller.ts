@@ -1,5 +1,6 @@
 // Assembles, starts and stops the reconcile loop. Watches and resyncs queue stack names, and a reconcile works on one.
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
+
 import { Fault } from '../core/fault.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
@@ -18,6 +19,7 @@ import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { FLEET, FleetStatus } from './fleet-status.ts';
 import { collectGarbage } from './garbage-collector.ts';
+import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
 import { NodeMonitor } from './node-monitor.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import { Pruner } from './pruner.ts';
@@ -193,6 +195,7 @@ export class Controller {
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(this.#getSnapshotIfReachable())),
+      poll(clock, IMAGE_CHECK_MS, signal, () => runDueImageChecks(this.#scope, this.#getSnapshotIfReachable())),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
     );
     await this.refresh('start');

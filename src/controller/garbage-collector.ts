@@ -1,5 +1,7 @@
 // Removes the job containers and pre-restore data whose retention period has ended.
+
 import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
+import { removeUnusedBuiltImages } from '../operations/images/built-images.ts';
 import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import { FLEET } from './fleet-status.ts';
 import type { NodeMonitor } from './node-monitor.ts';
@@ -22,4 +24,5 @@ export async function collectGarbage({ ctx, reporter, stop }: ControllerScope, m
   } catch (error) {
     reporter.logInternalError('removing expired pre-restore data', error);
   }
+  await removeUnusedBuiltImages(ctx, stop, (stack, message) => reporter.log(message, { stack }));
 }

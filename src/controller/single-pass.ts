@@ -1,4 +1,5 @@
 // Does the controller's work once, in order, for `windlass run --once`.
+
 import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -6,6 +7,7 @@ import { isLocked } from '../state/leases.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { DrillSchedule } from './drill-schedule.ts';
 import { collectGarbage } from './garbage-collector.ts';
+import { runDueImageChecks } from './image-schedule.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { Recovery } from './recovery.ts';
 import type { Replication } from './replication.ts';
@@ -48,6 +50,7 @@ export class SinglePass {
     await drills.cleanUp();
     await this.#runStep(() => source.refresh(TRIGGER));
     await this.#waitForStartingStacks();
+    await this.#runOnEngine((snapshot) => runDueImageChecks(this.#scope, snapshot));
     // A request waits while its stack is being deployed, and runs only directly after a fetch.
     if (deps.trust?.anchor) await this.#runStep(() => source.refresh(TRIGGER));
     // No engine events are watched, so this finds the effects of one stack's deploy on the others.

@@ -105,6 +105,11 @@ export interface ContainerEngine {
    * receives the failure of a credential helper.
    */
   pull(image: string, signal: AbortSignal, platform?: string, note?: (line: string) => void): Promise<void>;
+  /** Returns the digest that a tag has in its registry, without pulling. Throws IMAGE_PULL_FAILED. */
+  readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
+  tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
+  /** Never forces the removal. Returns false if a container, another image or a second name keeps the image. */
+  removeImage(id: string, signal: AbortSignal): Promise<boolean>;
 
   start(id: string, signal: AbortSignal): Promise<void>;
   /** Stops within the container's own grace period. */

@@ -10,6 +10,9 @@ const KEYS = {
     uninstallPhases: 'uninstalling/',
     previous: 'previous/',
     rollbacks: 'refused/',
+    imageChecks: 'image-check/',
+    rejectedImages: 'rejected-images/',
+    builtImages: 'built-images/',
     healTimes: 'heals/',
     createdContainers: 'created/',
     stopTimes: 'stopped-at/',
@@ -58,6 +61,7 @@ const KEYS = {
     verifiedAtMs: 'archive-verified/',
     drilledAtMs: 'archive-drilled/',
     damagedAtMs: 'archive-damaged/',
+    imageIds: 'archive-images/',
     syntheticCommits: 'restored/',
     groupBackups: 'grouping/',
     activeDrills: 'drilling/',
@@ -121,9 +125,12 @@ describe('clearStack', () => {
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
-    ['uninstall', ['installing/', 'refused/']],
-    ['purge', ['installing/', 'refused/', 'previous/']],
-    ['drill-end', ['installing/', 'refused/', 'previous/', 'heals/', 'secrets/', 'generation/']],
+    ['uninstall', ['installing/', 'image-check/', 'rejected-images/', 'refused/']],
+    ['purge', ['installing/', 'image-check/', 'rejected-images/', 'refused/', 'previous/']],
+    [
+      'drill-end',
+      ['installing/', 'image-check/', 'rejected-images/', 'refused/', 'previous/', 'heals/', 'secrets/', 'generation/'],
+    ],
   ])('on %s deletes the declared values of that stack only', (occasion, prefixes) => {
     const { state, store } = openTestState();
     const keys = Object.values(KEYS.stack).flatMap((prefix) => [toKey(prefix, 'shop'), toKey(prefix, 'shop0')]);

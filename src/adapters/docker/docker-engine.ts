@@ -34,6 +34,7 @@ import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
+import { readRegistryDigest, removeImage, tagImage } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
@@ -300,6 +301,10 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       withRegistryAuth(image, { environment, run, signal, note }, (auth) =>
         pullImage(client, image, auth, signal, platform),
       ),
+    readRegistryDigest: (image, signal) =>
+      withRegistryAuth(image, { environment, run, signal }, (auth) => readRegistryDigest(client, image, auth, signal)),
+    tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
+    removeImage: (id, signal) => removeImage(client, id, signal),
     start: (id, signal) =>
       mutateContainer(id, {
         method: 'POST',

@@ -62,7 +62,7 @@ function createPullFault(image: string, message: string): Fault {
 }
 
 // The tag defaults to `latest`, because without one the engine would pull every tag.
-function splitImage(image: string): { readonly name: string; readonly tag: string } {
+export function splitImage(image: string): { readonly name: string; readonly tag: string } {
   const digestStart = image.indexOf('@');
   if (digestStart >= 0)
     return { name: image.slice(0, digestStart).replace(/:[^:/]+$/, ''), tag: image.slice(digestStart + 1) };

@@ -1,9 +1,11 @@
 // Executes a plan in this process.
+
 import { asFault, Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
+import { removeUnusedBuiltImages } from '../../operations/images/built-images.ts';
 import { formatResumedPhase, resumeInterruptedWork } from '../../operations/lifecycle/resume-interrupted.ts';
 import { updateRestoreHolds } from '../../operations/reconcile/current-hold.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
@@ -107,6 +109,10 @@ export async function applyPlan(
       held.has(name) || view.waiting.has(name) || failures.has(name) || Boolean(outcome?.notStarted.includes(name));
     await followUp(ctx, view, isSkipped, failures, options);
   }
+  if (outcome && !options.stop?.aborted)
+    await removeUnusedBuiltImages(ctx, options.signal ?? new AbortController().signal, (stack, line) =>
+      note(`${stack}: ${line}`),
+    );
   return { outcome, removed, kept, failures };
 }
 

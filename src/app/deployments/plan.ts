@@ -51,12 +51,13 @@ export interface PlanView extends SelectedWork {
 
 /**
  * `withoutData` also deploys new stacks whose approved restore is pending. With `prune: false`, undeclared stacks are
- * kept. `obeysWindows` leaves out the changes whose deploy window is closed.
+ * kept. `obeysWindows` leaves out the changes whose deploy window is closed. `followsLocalTags` treats a tag that
+ * moved on the engine as an update.
  */
 export async function createPlan(
   ctx: OperationContext,
   stacks: readonly string[] = [],
-  { withoutData = false, prune = true, obeysWindows = MANUAL_POLICY.obeysWindows } = {},
+  { withoutData = false, prune = true, obeysWindows = MANUAL_POLICY.obeysWindows, followsLocalTags = true } = {},
 ): Promise<PlanView> {
   const snapshot = await fetchFleet(ctx);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
@@ -70,10 +71,16 @@ export async function createPlan(
   const inventory = listInventory(ctx.deps);
   const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const outgoing = prune ? listUnguarded(prunePlan) : [];
-  const separate = await ctx.revisions.evaluate(names, snapshot, index, {
-    pruned: outgoing,
-    undeclared: listUndeclared(snapshot.fleet, inventory),
-  });
+  const separate = await ctx.revisions.evaluate(
+    names,
+    snapshot,
+    index,
+    {
+      pruned: outgoing,
+      undeclared: listUndeclared(snapshot.fleet, inventory),
+    },
+    followsLocalTags ? 'manual' : 'automatic',
+  );
   const held = await findHolds(ctx, separate, snapshot, withoutData);
   const policy = { ...MANUAL_POLICY, obeysWindows };
   const handovers = await findAllHandovers(ctx, separate, index, outgoing);

@@ -81,7 +81,7 @@ async function reconcileLocally(
   { onPreview, ...call }: ReconcileCall,
 ): Promise<Detailed<ReconcileNowResult, LocalReconcile>> {
   call.note('no controller is running on this state directory; reconciling once in this process');
-  const planned = await createPlan(ctx, stacks, { prune: false, obeysWindows: true });
+  const planned = await createPlan(ctx, stacks, { prune: false, obeysWindows: true, followsLocalTags: false });
   // Uninstalling is left to `apply`, which asks for confirmation.
   const view: PlanView = { ...planned, prunePlan: { ...planned.prunePlan, removable: [], guard: null } };
   onPreview(view);

@@ -44,7 +44,7 @@ export async function rollBackStack(
   const to = preview.snapshot.revision.commit;
   await recordRollback(ctx, stack, to);
   if (await notifyController(ctx, stack)) return { result: { stack, to, by: 'controller' }, details: null };
-  const view = await createPlan(ctx, [stack]);
+  const view = await createPlan(ctx, [stack], { followsLocalTags: false });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
   return {
     result: { stack, to, by: 'this process', runs: outcome?.runs ?? [] },

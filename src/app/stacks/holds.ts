@@ -52,6 +52,7 @@ export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[]
   const lifted = store.holds(stack);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   state.stack.rollbacks.delete(stack);
+  state.stack.rejectedImages.delete(stack);
   return lifted;
 }
 

@@ -48,7 +48,10 @@ export async function scaleServices(
   { stack, replicas }: ScaleInput,
   { signal }: Call,
 ): Promise<ScaleResult> {
-  const evaluation = requireEvaluation(stack, (await createPlan(ctx, [stack])).evaluations);
+  const evaluation = requireEvaluation(
+    stack,
+    (await createPlan(ctx, [stack], { followsLocalTags: false })).evaluations,
+  );
   const evaluated =
     evaluation.kind === 'evaluated' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
   if (evaluated) return { stack, scaled: await scaleStack(ctx, evaluated, new Map(Object.entries(replicas)), signal) };

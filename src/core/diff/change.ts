@@ -20,6 +20,7 @@ export const CAUSES = {
   'content-changed': 'a mounted file changed',
   'file-edited': 'a mounted file was edited manually',
   'image-moved': 'its tag now points to a different image',
+  'image-differs': 'it runs another image than the deployed revision',
   'parent-recreated': 'a container whose namespace it shares is being recreated',
   'parent-gone': 'the container whose namespace it shares was removed',
   'stranger-replaced': 'the external container whose namespace it shares is replaced',

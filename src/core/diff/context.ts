@@ -1,7 +1,9 @@
 // The input of a diff, and the state that its steps share.
+
 import type { Applied } from '../state/applied.ts';
 import type { CreatedRecord } from '../state/created.ts';
 import type { Desired, MountedContent } from '../state/desired.ts';
+import type { ImageSelection } from '../state/image-pin.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, Change, Repair } from './change.ts';
 import type { ObservedIndex } from './observed-index.ts';
@@ -12,6 +14,8 @@ export interface DiffInput {
   readonly applied: Applied | null;
   /** What the containers that Windlass created really got. */
   readonly created?: readonly CreatedRecord[] | undefined;
+  /** By default, every service runs what its tag points to. */
+  readonly images?: ImageSelection;
   readonly adopt: boolean;
   /**
    * A deploy of this digest is running or has failed, so Windlass owns the containers even without an applied state.

@@ -1,7 +1,7 @@
 // Compares a stack's desired, observed and applied state. Plan, deploy, heal and verify all use this one pure
 // comparison, so the diff is empty after a successful apply.
 import { createHash } from 'node:crypto';
-import { type Desired, formatUnset } from '../state/desired.ts';
+import { formatUnset } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { sortParentsFirst } from '../state/start-order.ts';
 import type { Cause, Change, Repair, Situation, StackDiff } from './change.ts';
@@ -9,7 +9,7 @@ import { identifyContainer, listProjectContainers } from './containers.ts';
 import type { DiffInput, ServiceContext } from './context.ts';
 import { findEditedMounts } from './mounts.ts';
 import { diffNetworks, listExternalUsers } from './networks.ts';
-import { findObservedImage, type ObservedIndex } from './observed-index.ts';
+import { findObservedImage } from './observed-index.ts';
 import { staysCompleted } from './one-shots.ts';
 import { diffService, restartDependents } from './services.ts';
 import { diffVolumes, findReplacedVolumes } from './volumes.ts';
@@ -109,6 +109,10 @@ export function diffStack(input: DiffInput): StackDiff {
     for (const service of desired.services)
       for (const { target } of findEditedMounts(service, input.edited))
         warnings.push(`manual edits in ${target} of ${service.name} will be overwritten with the files from git`);
+  for (const image of input.images?.skipped ?? [])
+    warnings.push(
+      `the newest image of ${image} was rolled back and is skipped; to try it again, run: windlass resume ${desired.stack}`,
+    );
   const unset = formatUnset(desired);
   if (unset !== null && changes.length > 0) warnings.push(unset);
 
@@ -120,7 +124,7 @@ export function diffStack(input: DiffInput): StackDiff {
     untouched: desired.services.map((service) => service.name).filter((name) => !touched.has(name)),
     warnings,
     ...(leaves.length > 0 ? { leaves } : {}),
-    observedDigest: digestObserved(desired, index, containers),
+    observedDigest: digestObserved(input, containers),
   };
 }
 
@@ -136,18 +140,22 @@ function isOfDisabledProfile(input: DiffInput, container: ObservedContainer): bo
 }
 
 function classifyDiff(
-  { desired, applied }: DiffInput,
+  { desired, applied, images }: DiffInput,
   containers: readonly ObservedContainer[],
   changes: readonly Change[],
 ): Situation {
   if (!applied)
     return containers.length === 0 && changes.length > 0 ? 'install' : changes.length > 0 ? 'update' : 'same';
+  if (changes.length > 0 && Object.keys(images?.updates ?? {}).length > 0) return 'update';
   if (applied.desired.digest === desired.digest) return changes.length > 0 ? 'drift' : 'same';
   if (changes.length === 0) return 'same';
   return applied.desired.digestUnscaled === desired.digestUnscaled ? 'scale' : 'update';
 }
 
-function digestObserved(desired: Desired, index: ObservedIndex, containers: readonly ObservedContainer[]): string {
+function digestObserved(
+  { desired, index, images: selection }: DiffInput,
+  containers: readonly ObservedContainer[],
+): string {
   const seen = containers
     .map((container) => [
       container.id,
@@ -158,7 +166,9 @@ function digestObserved(desired: Desired, index: ObservedIndex, containers: read
       container.networks.map((net) => net.id),
     ])
     .sort();
-  const images = desired.services.map((service) => findObservedImage(index, service.image)?.id ?? '');
+  const images = desired.services.map(
+    (service) => (selection?.pins[service.name] ?? findObservedImage(index, service.image))?.id ?? '',
+  );
   return createHash('sha256')
     .update(JSON.stringify([seen, images]))
     .digest('hex');

@@ -1,18 +1,26 @@
 // Compares a container's image with the one that its service should run.
+import { findPinnedImage } from '../images/pins.ts';
 import type { DesiredService } from '../state/desired.ts';
+import { formatImage } from '../state/image-pin.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause } from './change.ts';
 import type { ServiceContext } from './context.ts';
 import { findObservedImage } from './observed-index.ts';
 
 export function findImageChange(
-  { index }: ServiceContext,
+  { index, images, applied }: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
 ): { cause: Cause; detail: string } | null {
-  const image = findObservedImage(index, service.image);
-  if (!image || image.id === container.imageId) return null;
-  return { cause: 'image-moved', detail: `${shortId(container.imageId)} → ${shortId(image.id)}` };
+  const pin = images?.pins[service.name];
+  const id = pin ? (findPinnedImage(index, pin) ?? pin).id : findObservedImage(index, service.image)?.id;
+  if (id === undefined || id === container.imageId) return null;
+  const deployed = applied?.images?.[service.name];
+  const oldDigest = deployed?.id === container.imageId ? deployed.digest : null;
+  // Digests are what a registry shows, but a digest must not be compared with an ID.
+  const [from, to] = oldDigest && pin?.digest ? [oldDigest, pin.digest] : [null, null];
+  return {
+    cause: !pin || (images?.updates[service.name] && !images.isRollback) ? 'image-moved' : 'image-differs',
+    detail: `${formatImage({ id: container.imageId, digest: from })} → ${formatImage({ id, digest: to })}`,
+  };
 }
-
-const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);

@@ -49,6 +49,7 @@ export function staysCompleted(
   if (containers.length < service.replicas && hasLostData(context)) return false;
   // The one-shot of the abandoned revision may have run last, and its results must be replaced.
   if (context.isReverting && containers.length > 0) return false;
+  if (containers.length === 0 && context.images?.updates[service.name]) return false;
   return containers.every((container) => findImageChange(context, service, container) === null);
 }
 

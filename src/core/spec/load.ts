@@ -10,7 +10,7 @@ import { discoverStacks } from './load/discover.ts';
 import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
-import { checkTimezone, resolveSettings } from './load/settings.ts';
+import { checkImageSchedule, checkTimezone, resolveSettings } from './load/settings.ts';
 import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
 import type { LoadInput, Loading } from './loaded.ts';
 
@@ -50,6 +50,9 @@ function* readFleetDocument(ctx: LoadContext): Reading<void> {
   const fleet = yield* ctx.readDocument('Fleet', file);
   ctx.fleet = fleet;
   ctx.diagnostics.push(...fleet.diagnostics);
+  const imageSchedule = fleet.value?.defaults?.imageUpdates?.schedule;
+  if (imageSchedule)
+    ctx.diagnostics.push(...checkImageSchedule(imageSchedule, fleet.place(['defaults', 'imageUpdates', 'schedule'])));
   for (const [index, { timezone }] of (fleet.value?.defaults?.windows ?? []).entries())
     ctx.diagnostics.push(...checkTimezone(timezone, fleet.place(['defaults', 'windows', index, 'timezone'])));
 }

@@ -104,6 +104,8 @@ export interface LoadedStack {
   readonly oneShotAttempts: number;
   /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
   readonly declaredServices?: readonly string[];
+  /** The cron expression for checking the registry for moved tags. Absent unless the stack opted in. */
+  readonly imageSchedule?: string;
   /** If null, the controller's timeout applies. */
   readonly timeoutMs: number | null;
   /** If empty, the controller's deploy windows apply. */

@@ -1,6 +1,8 @@
 // The stored records of a stack: its last successful deploy, its unfinished attempt and its hold. None is kept on
 // containers.
+
 import type { Desired } from './desired.ts';
+import { haveSameImages, type ImagePins } from './image-pin.ts';
 import type { Placement } from './placement.ts';
 
 export type Role = 'running' | 'completed';
@@ -13,8 +15,10 @@ export interface Applied extends Placement {
   readonly source: string;
   readonly revision: string;
   readonly atMs: number;
-  /** By service, the image ID that its tag pointed to at deploy time. */
+  /** By service, the ID of its image. An older record holds what the tag pointed to at deploy time. */
   readonly imageIds: Readonly<Record<string, string>>;
+  /** The images that the containers got. Absent in older records. */
+  readonly images?: ImagePins;
   /** Whether each service was running or had completed at the end of the deploy. */
   readonly roles: Readonly<Record<string, Role>>;
   /** Whether the containers may be removed when the stack is deleted from git. */
@@ -31,6 +35,8 @@ export interface Attempt {
   readonly stack: string;
   readonly digest: string;
   readonly revision: string;
+  /** The images that replace deployed ones of the same name, which `digest` does not cover. */
+  readonly imageUpdates?: ImagePins;
   readonly count: number;
   readonly startedAtMs: number;
   /** The operation that selects the hook phases. Absent in older records. */
@@ -47,9 +53,13 @@ export interface Attempt {
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
 
-/** Whether containers may come from an unfinished deploy of a desired state other than `digest`. */
-export const hasPartialDeploy = (attempt: Attempt | null, digest: string): boolean =>
-  attempt?.touched === true && (attempt.digest !== digest || attempt.followsPartialDeploy === true);
+/** Whether the attempt was for this desired state and these images. */
+export const hasSameTarget = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
+  attempt?.digest === digest && haveSameImages(attempt.imageUpdates, imageUpdates);
+
+/** Whether containers may come from an unfinished deploy of another desired state, or of other images. */
+export const hasPartialDeploy = (attempt: Attempt | null, digest: string, imageUpdates: ImagePins): boolean =>
+  attempt?.touched === true && (!hasSameTarget(attempt, digest, imageUpdates) || attempt.followsPartialDeploy === true);
 
 /** A new commit or desired state starts the count again. */
 export const countOneShotFailures = (attempt: Attempt | null, revision: string, digest: string): number =>

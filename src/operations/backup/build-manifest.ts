@@ -1,9 +1,11 @@
 // Builds a backup's manifest and stores the project files and encrypted secrets that it references.
+
 import type { FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
+import { readAppliedImages } from '../../core/images/pins.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { Backup, Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -62,6 +64,8 @@ export async function buildManifest(
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
   const info = await deps.engine.info();
   const index = await ctx.observer.observe('known');
+  const applied = deps.store.applied(stack.name);
+  const deployedImages = applied ? readAppliedImages(applied, index) : {};
   const volumes: Manifest['volumes'][number][] = [];
   for (const volume of desired.volumes) {
     const inspected = await payloads!.inspectVolume(volume.name, new AbortController().signal);
@@ -115,7 +119,7 @@ export async function buildManifest(
     ),
     files,
     images: desired.services.map((service) => {
-      const image = findObservedImage(index, service.image);
+      const image = findObservedImage(index, deployedImages[service.name]?.id ?? service.image);
       return {
         service: service.name,
         reference: service.image,

@@ -1,6 +1,7 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
 import { asFault, Fault } from '../../core/fault.ts';
+import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
@@ -12,6 +13,7 @@ import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
 import type { OperationContext } from '../context.ts';
 import { determineDeployOperation } from '../hooks/due-phases.ts';
+import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { isInInventory, markInstalling } from '../lifecycle/inventory.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
@@ -255,21 +257,30 @@ function recordStart(
   const { store, state, clock } = run.deps;
   const digest = evaluated.resolved.desired.digest;
   const before = store.attempt(evaluated.name);
-  const isRetry = before?.digest === digest;
+  const isRetry = before !== null && isAttemptOf(before, evaluated);
+  const { images } = evaluated;
+  // A new image is a new desired state for `once: revision` too, although the digest is the same.
+  if (!isRetry && (hasImageUpdates(images) || before?.imageUpdates))
+    for (const id of state.stack.hookOnceMarkers.entries(`${evaluated.name}/`).keys())
+      state.stack.hookOnceMarkers.delete(id);
   const operation = determineDeployOperation(evaluated, before);
-  const oneShotFailures = countOneShotFailures(before, evaluated.snapshot.revision.commit, digest);
+  const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
+  // An older record relies on the containers to tell its images, and this deploy may replace them.
+  const applied = store.applied(evaluated.name);
+  if (applied && !applied.images) store.putApplied({ ...applied, images: readAppliedImages(applied, evaluated.index) });
   store.putAttempt({
     stack: evaluated.name,
     digest,
     revision: evaluated.snapshot.revision.commit,
+    ...(hasImageUpdates(images) ? { imageUpdates: images.updates } : {}),
     count: isRetry ? before.count + 1 : 1,
     startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
     operation,
     completedPhases: isRetry ? before.completedPhases : [],
     converged: false,
     ...(before?.touched ? { touched: true } : {}),
-    ...(hasPartialDeploy(before, digest) ? { followsPartialDeploy: true } : {}),
+    ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
     lastFault: null,
   });

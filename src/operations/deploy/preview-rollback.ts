@@ -1,13 +1,15 @@
 // Previews a manual rollback: its target commit and the changes that it would make.
+
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../context.ts';
 import { type HookPreview, previewHooks } from '../hooks/due-phases.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
+import { hasImageUpdates } from '../images/stack-images.ts';
 import { isInInventory } from '../lifecycle/inventory.ts';
 import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findRollbackTarget } from './rollback.ts';
+import { findRollbackImages, findRollbackTarget } from './rollback.ts';
 
 export interface RollbackPreview {
   /** The newest commit, whose version of the stack the rollback rejects. */
@@ -34,9 +36,15 @@ export async function previewRollback(
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const { snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);
-  const [evaluation] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]));
+  const earlier = await findRollbackImages(ctx, stack, from, snapshot.revision.commit);
+  const index = await ctx.observer.observe([stack]);
+  const [evaluation] = await ctx.evaluator.evaluate([stack], snapshot, index, undefined, undefined, {
+    rollback: earlier?.images,
+  });
   if (!evaluation) throw new Error(`stack ${stack} was not evaluated`);
-  const isUndeployed = snapshot.revision.commit === store.applied(stack)?.revision;
+  const isUndeployed =
+    snapshot.revision.commit === store.applied(stack)?.revision &&
+    !(evaluation.kind === 'evaluated' && hasImageUpdates(evaluation.images));
   return {
     from,
     isUndeployed,

@@ -1,11 +1,16 @@
 // Records a rollback: the revision to run instead, and the rejected desired state, which is not retried until it
 // changes.
+
 import { Fault } from '../../core/fault.ts';
+import { readAppliedImages } from '../../core/images/pins.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
+import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -17,22 +22,35 @@ export async function recordAutomaticRollback(
   fault: Fault,
 ): Promise<boolean> {
   const { state, redact } = ctx.deps;
-  const { applied } = evaluated;
-  if (isOutageCode(fault.code) || !applied || applied.desired.digest === evaluated.resolved.desired.digest)
-    return false;
+  const { applied, images } = evaluated;
+  if (isOutageCode(fault.code) || !applied) return false;
+  const isImageOnly = applied.desired.digest === evaluated.resolved.desired.digest;
+  if (isImageOnly && (images.isRollback || !hasImageUpdates(images))) return false;
+  // A registry outage says nothing about the new image.
+  if (isImageOnly && fault.code === 'IMAGE_PULL_FAILED') return false;
   const target = await ctx.reader.read(applied.revision);
   if (!target.fleet.stacks.has(evaluated.name)) return false;
+  // An image update of a revision that already replaces a rejected one must not bring the rejected one back.
+  const earlier = isImageOnly && evaluated.rolledBackFrom ? state.stack.rollbacks.get(evaluated.name) : null;
   state.stack.rollbacks.put(evaluated.name, {
-    digest: evaluated.resolved.desired.digest,
-    revision: evaluated.snapshot.revision.commit,
-    instead: applied.revision,
-    reason: redact(fault.message),
+    ...(earlier ?? {
+      digest: evaluated.resolved.desired.digest,
+      revision: evaluated.snapshot.revision.commit,
+      instead: applied.revision,
+      reason: redact(fault.message),
+      ...(isImageOnly ? { isImageOnly } : {}),
+    }),
+    ...(evaluated.attempt ? { images: readAppliedImages(applied, evaluated.index) } : {}),
   });
+  if (!images.isRollback) rejectImages(ctx.deps, evaluated.name, images.updates);
+  const references = [...new Set(Object.values(images.updates).map(({ reference }) => reference))];
   publishEvent(ctx.deps, {
     stack: evaluated.name,
     level: 'warning',
     reason: 'RolledBack',
-    message: `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
+    message: isImageOnly
+      ? `the new image of ${references.join(', ')} failed; rolling back to the deployed one: ${redact(fault.message)}`
+      : `revision ${evaluated.snapshot.revision.commit.slice(0, 7)} failed; rolling back to ${applied.revision.slice(0, 7)}`,
     revision: evaluated.snapshot.revision.commit,
   });
   return true;
@@ -53,12 +71,46 @@ export async function findRollbackTarget(
   return state.stack.previous.get(stack)?.revision;
 }
 
+/** Returns the images that ran with the target commit, or undefined if the deployed ones or the tags apply. */
+export async function findRollbackImages(
+  ctx: OperationContext,
+  stack: string,
+  snapshot: FleetSnapshot,
+  commit: string,
+): Promise<{ readonly digest: string; readonly images: ImagePins } | undefined> {
+  const { store, state } = ctx.deps;
+  const applied = store.applied(stack);
+  const previous = state.stack.previous.get(stack);
+  // After an image update, the previous deploy can have the same commit as the current one.
+  if (
+    commit === applied?.revision &&
+    (previous?.revision !== commit || (await hasUndeployedChange(ctx, stack, snapshot, applied)))
+  )
+    return store.attempt(stack) && applied.images
+      ? { digest: applied.desired.digest, images: applied.images }
+      : undefined;
+  return previous?.revision === commit && previous.images
+    ? { digest: previous.digest, images: previous.images }
+    : undefined;
+}
+
+/** Call this when the images of a rollback are deployed. The list of rejected images keeps the newer ones away. */
+export function finishImageRollback(state: State, stack: string): void {
+  const record = state.stack.rollbacks.get(stack);
+  if (!record) return;
+  const { images: _deployed, ...rest } = record;
+  if (record.isImageOnly) state.stack.rollbacks.delete(stack);
+  else state.stack.rollbacks.put(stack, rest);
+}
+
 async function hasUndeployedChange(
   ctx: OperationContext,
   stack: string,
   snapshot: FleetSnapshot,
   applied: Applied,
 ): Promise<boolean> {
+  const attempt = ctx.deps.store.attempt(stack);
+  if (attempt?.imageUpdates && attempt.operation !== 'rollback') return true;
   // After an earlier rollback, the effective revision is that rollback's target.
   const effective = await ctx.revisions.findEffectiveSnapshot(stack, snapshot);
   const wanted = effective.fleet.stacks.get(stack);
@@ -103,12 +155,21 @@ export async function recordManualRollback(
   await loadStackAtRevision(ctx, commit, stack);
   const { desired } = await ctx.resolver.resolve(spec, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
+  const earlier = await findRollbackImages(ctx, stack, snapshot, commit);
+  const current = { ...ctx.deps.store.applied(stack)?.images, ...ctx.deps.store.attempt(stack)?.imageUpdates };
+  const replaced = Object.entries(current).filter(([service, { id, reference, build }]) => {
+    const target = earlier?.images[service];
+    return target?.reference === reference && target.build === build && target.id !== id;
+  });
   state.stack.rollbacks.put(stack, {
     digest: desired.digest,
     revision: snapshot.revision.commit,
     instead: commit,
     reason: 'manual rollback',
+    ...(earlier ? { images: earlier.images } : {}),
+    ...(earlier?.digest === desired.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });
+  rejectImages(ctx.deps, stack, Object.fromEntries(replaced));
   publishEvent(ctx.deps, {
     stack,
     level: 'warning',

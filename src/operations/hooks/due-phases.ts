@@ -1,4 +1,5 @@
 // Works out which hook phases a deploy still has to run, and previews their actions.
+
 import { describeAction, type HookAction } from '../../core/hook/action.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { classifyDeploy, type DuePhases, selectDeployPhases } from '../../core/hook/select-phases.ts';
@@ -6,6 +7,7 @@ import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
+import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -13,14 +15,15 @@ import type { FleetSnapshot } from '../source/fleet-reader.ts';
 /** The stored attempt's progress counts only if it was for the same desired state. */
 function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null) {
   const { digest } = evaluated.resolved.desired;
-  const matchingAttempt = attempt?.digest === digest ? attempt : null;
+  const matchingAttempt = isAttemptOf(attempt, evaluated) ? attempt : null;
   // A first deploy that never succeeded is still an install, even if the desired state has changed since.
   const isFirst = evaluated.applied === null && attempt?.operation === 'install';
   // Once a rollback is recorded as applied, any further difference is drift.
   const isInPlace = attempt === null && evaluated.applied?.desired.digest === digest;
+  const { images } = evaluated;
   return {
     situation: evaluated.diff.situation,
-    isRollback: evaluated.rolledBackFrom !== null && !isInPlace,
+    isRollback: evaluated.rolledBackFrom !== null && (hasImageUpdates(images) ? images.isRollback : !isInPlace),
     startedAs: matchingAttempt?.operation ?? (isFirst ? 'install' : null),
     completedPhases: (matchingAttempt?.completedPhases ?? []) as readonly HookPhase[],
   };

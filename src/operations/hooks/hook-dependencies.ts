@@ -1,4 +1,5 @@
 // Wires a hook run to its stack's engine, secrets, journal and runtime refs.
+
 import { Fault } from '../../core/fault.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
@@ -13,6 +14,7 @@ import { createNodeResolver } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
 import { createStackResolver as stackRefs } from '../../refs/stack.ts';
 import type { OperationContext } from '../context.ts';
+import { loadPinnedModel } from '../images/pin-model.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
@@ -104,12 +106,12 @@ export function createHookDeps(
       {
         home: getStacksDir(settings.stateDir),
         desired: running.desired,
-        model: (signal) => running.model(signal),
+        model: (signal) => loadPinnedModel(ctx, running, signal),
         isOneShot: (service) => isOneShot(service, running.desired, applied),
         ...(ctx.createArchive
           ? { backup: (_reason: string, signal: AbortSignal) => ctx.createArchive!(stack.name, signal) }
           : {}),
-        jobs: { desired: resolved.desired, model: (signal) => resolved.model(signal) },
+        jobs: { desired: resolved.desired, model: (signal) => loadPinnedModel(ctx, resolved, signal) },
         async resolveSecrets(values) {
           const wanted = new Set(Object.values(values).flatMap((value) => findTokens(value)));
           if (wanted.size === 0) return values;

@@ -13,6 +13,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { unquiesceStack, withQuiesceRecord } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { loadPinnedModel } from '../images/pin-model.ts';
 import { withReplicaCounts } from '../resolve/replica-counts.ts';
 import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';
@@ -140,7 +141,11 @@ async function loadComposeHookInput(
         `commit ${commit} now resolves differently than when it was deployed; the next deploy fixes this`,
       );
     const { project, projectDir } = resolved.desired;
-    return { hooked, up: { project, projectDir, model: await resolved.model(signal), signal }, loadError: null };
+    return {
+      hooked,
+      up: { project, projectDir, model: await loadPinnedModel(ctx, resolved, signal), signal },
+      loadError: null,
+    };
   } catch (error) {
     signal.throwIfAborted();
     const message = ctx.deps.redact(asFault(error, 'COMPOSE_FAILED').message);

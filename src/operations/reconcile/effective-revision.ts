@@ -1,6 +1,8 @@
 // Evaluates stacks at their effective revision, which is the fleet's unless a rollback or a request replaced it.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault } from '../../core/fault.ts';
+import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
@@ -51,6 +53,7 @@ export class EffectiveRevisions {
     snapshot: FleetSnapshot,
     index: ObservedIndex,
     outgoing?: OutgoingStacks,
+    updates: NonNullable<ImageOptions['updates']> = 'automatic',
   ): Promise<readonly StackEvaluation[]> {
     const syntheticCommits = new Map(
       listRequestStacks(this.#deps, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
@@ -61,6 +64,7 @@ export class EffectiveRevisions {
       index,
       outgoing,
       (stack) => this.#isAbsent(stack),
+      { updates },
     );
     const requestStacks = names.flatMap((name) => {
       const commit = syntheticCommits.get(name);
@@ -76,7 +80,10 @@ export class EffectiveRevisions {
         if (evaluation.kind !== 'evaluated' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
           return result;
         const target = await this.#reader.read(rollback.instead);
-        const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index);
+        const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index, undefined, undefined, {
+          updates,
+          rollback: rollback.images,
+        });
         if (rolledBack?.kind !== 'evaluated') return rolledBack ?? evaluation;
         const { sourceDigest } = evaluation.stack;
         return {
@@ -129,8 +136,6 @@ export class EffectiveRevisions {
     if (attempt && !failedBeforeHooks(attempt)) return null;
     const evaluation = await this.evaluateApplied(name, index);
     if (evaluation?.diff.situation !== 'drift') return null;
-    // The failed attempt may have pulled or built the new image, for a revision whose hooks have not run.
-    if (attempt && evaluation.diff.changes.some(({ cause }) => cause === 'image-moved')) return null;
     return { ...evaluation, attempt: null };
   }
 }

@@ -1,4 +1,5 @@
 // The result of evaluating a stack: its diff and health, or the reason why it cannot be deployed.
+
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Fault } from '../../core/fault.ts';
@@ -6,6 +7,7 @@ import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
+import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -16,6 +18,7 @@ export interface EvaluatedStack {
   readonly stack: LoadedStack;
   readonly snapshot: FleetSnapshot;
   readonly resolved: Resolved;
+  readonly images: ImageSelection;
   readonly index: ObservedIndex;
   readonly diff: StackDiff;
   readonly health: Health;

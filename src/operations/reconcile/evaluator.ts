@@ -4,6 +4,7 @@ import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import type { ImageOptions } from '../../core/images/select-images.ts';
 import {
   inferDependencies,
   listDeclaredDependencies,
@@ -13,9 +14,12 @@ import {
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import type { ImageSelection } from '../../core/state/image-pin.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
+import { pinResolved } from '../images/pin-model.ts';
+import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
@@ -55,9 +59,10 @@ export class StackEvaluator {
     index: ObservedIndex,
     outgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
+    imageOptions: ImageOptions = {},
   ): Promise<readonly StackEvaluation[]> {
     const evaluations = this.#addInferredDependencies(
-      await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index))),
+      await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index, imageOptions))),
       snapshot,
       index,
     );
@@ -149,7 +154,7 @@ export class StackEvaluator {
     name: string,
     snapshot: FleetSnapshot,
     index: ObservedIndex,
-    signal?: AbortSignal,
+    imageOptions: ImageOptions = {},
   ): Promise<StackEvaluation> {
     const broken = snapshot.fleet.broken.get(name);
     if (broken) return { kind: 'invalid', name, diagnostics: broken };
@@ -165,14 +170,15 @@ export class StackEvaluator {
     let resolved: Resolved;
     try {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
-      resolved = await this.#resolver.resolve(stack, snapshot, signal);
+      resolved = await this.#resolver.resolve(stack, snapshot);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
       if (error instanceof InvalidStack) return { kind: 'invalid', name, diagnostics: error.diagnostics };
       return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), evaluated: null };
     }
-    return { ...(await this.#compare(stack, snapshot, resolved, index)), name };
+    const images = selectStackImages(this.#deps, stack, resolved.desired, index, imageOptions);
+    return { ...(await this.#compare(stack, snapshot, resolved, images, index)), name };
   }
 
   /**
@@ -182,7 +188,10 @@ export class StackEvaluator {
     const { stack, snapshot } = evaluated;
     const resolved =
       evaluated.resolved.unminted.length === 0 ? evaluated.resolved : await this.#resolver.resolve(stack, snapshot);
-    return { ...(await this.#compare(stack, snapshot, resolved, index)), rolledBackFrom: evaluated.rolledBackFrom };
+    return {
+      ...(await this.#compare(stack, snapshot, resolved, evaluated.images, index)),
+      rolledBackFrom: evaluated.rolledBackFrom,
+    };
   }
 
   /** Generates the stack's missing secrets and evaluates it again. Only a confirmed deploy may call this. */
@@ -190,7 +199,7 @@ export class StackEvaluator {
     const { stack, snapshot } = evaluated;
     const resolved = await this.#resolver.resolve(stack, snapshot, signal, { mint: true });
     return {
-      ...(await this.#compare(stack, snapshot, resolved, evaluated.index)),
+      ...(await this.#compare(stack, snapshot, resolved, evaluated.images, evaluated.index)),
       rolledBackFrom: evaluated.rolledBackFrom,
     };
   }
@@ -199,20 +208,23 @@ export class StackEvaluator {
     stack: LoadedStack,
     snapshot: FleetSnapshot,
     resolved: Resolved,
+    selection: ImageSelection,
     index: ObservedIndex,
   ): Promise<EvaluatedStack> {
     const { store, state } = this.#deps;
     const { desired } = resolved;
     const applied = store.applied(stack.name);
     const attempt = store.attempt(stack.name);
+    const images = dropRecordedUpdates(selection, applied);
     const input: DiffInput = {
+      images,
       desired,
       index,
       applied,
       created: state.stack.createdContainers.get(stack.name) ?? undefined,
       adopt: stack.adopt,
       attempted: attempt !== null,
-      isReverting: hasPartialDeploy(attempt, desired.digest),
+      isReverting: hasPartialDeploy(attempt, desired.digest, images.updates),
       declaredServices: stack.declaredServices,
       edited: await this.listEditedFiles({ stack, snapshot, resolved }),
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
@@ -222,7 +234,8 @@ export class StackEvaluator {
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
       snapshot,
-      resolved,
+      resolved: pinResolved(resolved, images.pins, () => this.#node.observer.observe('known')),
+      images,
       index,
       ...this.#node.runtime(stack.runtime).compare(input),
       applied,

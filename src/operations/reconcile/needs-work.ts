@@ -1,6 +1,8 @@
 // Decides whether an evaluated stack needs a deploy.
+
 import type { Applied } from '../../core/state/applied.ts';
 import { computeHooksDigest } from '../hooks/hooks-digest.ts';
+import { dropRecordedUpdates, hasImageUpdates } from '../images/stack-images.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
 /** Whether the stack needs a deploy, even if only to update its applied record. */
@@ -11,5 +13,6 @@ export function needsWork(evaluated: EvaluatedStack): boolean {
 /** Whether the applied record matches the desired state and the declared hooks. */
 export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): boolean {
   if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
+  if (hasImageUpdates(dropRecordedUpdates(evaluated.images, applied))) return false;
   return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);
 }

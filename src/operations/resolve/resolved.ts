@@ -17,6 +17,8 @@ export interface Resolved {
   readonly diagnostics: readonly Diagnostic[];
   /** For the engine. Resolves again when the text is no longer in memory. Throws VAULT_SECRET_MISSING while a secret is unminted. */
   model(signal?: AbortSignal): Promise<Model>;
+  /** Set once an evaluation has pinned the images in `model`. A build needs the declared names. */
+  readonly unpinned?: Resolved;
   /** The text of the model, with tokens for unminted secrets. Mask it before printing. */
   modelText(signal?: AbortSignal): Promise<string>;
 }

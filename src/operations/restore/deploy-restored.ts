@@ -15,7 +15,14 @@ export async function evaluateForRestore(
 ): Promise<EvaluatedStack> {
   const snapshot = await ctx.reader.read(commit);
   const leaving: OutgoingStacks = { ...NO_OUTGOING_STACKS, quiesced: stopped };
-  const [result] = await ctx.evaluator.evaluate([stack], snapshot, await ctx.observer.observe([stack]), leaving);
+  const [result] = await ctx.evaluator.evaluate(
+    [stack],
+    snapshot,
+    await ctx.observer.observe([stack]),
+    leaving,
+    undefined,
+    { reusesBuilds: true },
+  );
   if (result?.kind === 'evaluated') return result;
   if (result?.kind === 'refused') throw result.fault;
   const [diagnostic] = result?.diagnostics ?? snapshot.fleet.diagnostics;

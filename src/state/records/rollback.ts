@@ -1,4 +1,5 @@
 // The record that keeps a rolled back revision from being deployed again.
+import type { ImagePins } from '../../core/state/image-pin.ts';
 
 export interface RollbackRecord {
   /** The digest of the desired state that was rolled back. */
@@ -7,4 +8,8 @@ export interface RollbackRecord {
   /** The revision that runs instead. */
   readonly instead: string;
   readonly reason: string;
+  /** The images to return to. They are dropped once they are deployed, so that later updates apply again. */
+  readonly images?: ImagePins;
+  /** Only images are rolled back, so the stack follows git again as soon as they are deployed. */
+  readonly isImageOnly?: true;
 }

@@ -18,6 +18,8 @@ export function defineArchiveScope(store: StateStore) {
     drilledAtMs: new Repository<number>(store, 'archive-drilled/'),
     /** When damage was found. A successful verification or import deletes it. */
     damagedAtMs: new Repository<number>(store, 'archive-damaged/'),
+    /** The IDs of the images that the archive's stack ran, copied from its manifest. */
+    imageIds: new Repository<readonly string[]>(store, 'archive-images/'),
 
     /** By commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),

@@ -5,12 +5,14 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../records/backup.ts';
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
+import type { BuiltImage, ImageCheck } from '../records/images.ts';
 import type { MoveMarker, QuiescedContainer } from '../records/quiesce.ts';
 import type { ResolveMetadata } from '../records/resolve.ts';
 import type { RollbackRecord } from '../records/rollback.ts';
@@ -25,10 +27,15 @@ export function defineStackScope(store: StateStore) {
     /** The hook phases that an unfinished uninstall has completed. */
     uninstallPhases: define<readonly string[]>('uninstalling/'),
     /** The deployment before the current one, which is the default target of a rollback. */
-    previous: define<{ readonly revision: string; readonly digest: string }>('previous/', {
+    previous: define<{ readonly revision: string; readonly digest: string; readonly images?: ImagePins }>('previous/', {
       clearOn: ['purge', 'drill-end'],
     }),
     rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    imageChecks: define<ImageCheck>('image-check/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** The IDs of the images that were rolled back. They are not deployed as updates again. */
+    rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** It survives an uninstall, because the images do. */
+    builtImages: define<readonly BuiltImage[]>('built-images/'),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */

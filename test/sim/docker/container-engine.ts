@@ -1,4 +1,5 @@
 // Implements the ContainerEngine port on a SimWorld, which records every call and can inject a fault or crash into it.
+
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { toAbortFault } from '../../../src/adapters/docker/api/client.ts';
@@ -13,7 +14,8 @@ import { readScript } from './behaviour.ts';
 import { getServiceImage, invalidProjectFault, readEnvFile, resolveProject } from './compose-config.ts';
 import { simulateDown, simulateStop, simulateUp } from './compose-up.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine-state.ts';
-import { CrashError, computeSimImageId, type SimWorld } from './world.ts';
+import { pullSimImage, readSimDigest, removeSimImage } from './images.ts';
+import { CrashError, type SimWorld } from './world.ts';
 
 const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
   kind: 'container',
@@ -335,16 +337,17 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       ),
 
     pull: (image, signal) =>
-      call({ method: 'pull', mutating: true, target: image, signal }, () => {
-        const id = world.registry.get(image);
-        if (id === undefined)
-          throw new Fault('IMAGE_MISSING', `cannot pull ${image}: manifest unknown`, { data: { image } });
-        if (engine.imageId(image) !== id)
-          engine.addImage(
-            { id, digests: [`${image}@${computeSimImageId(image, id)}`], labels: {}, behaviour: null },
-            image,
-          );
+      call({ method: 'pull', mutating: true, target: image, signal }, () => pullSimImage(world, image)),
+    readRegistryDigest: (image, signal) =>
+      call({ method: 'readRegistryDigest', mutating: false, target: image, signal }, () => readSimDigest(world, image)),
+    tagImage: (id, reference, signal) =>
+      call({ method: 'tagImage', mutating: true, target: reference, signal }, () => {
+        const image = engine.images.get(id);
+        if (!image) throw new Fault('IMAGE_MISSING', `No such image: ${id}`, { data: { image: id } });
+        engine.addImage(image, reference);
       }),
+    removeImage: (id, signal) =>
+      call({ method: 'removeImage', mutating: true, target: id, signal }, () => removeSimImage(world, id)),
 
     start: (id, signal) => mutateContainer('start', id, signal, (container) => engine.start(container)),
     stop: (id, signal) => mutateContainer('stop', id, signal, (container) => engine.stop(container)),

@@ -233,7 +233,8 @@ export class SimEngine {
     return (
       this.tags.get(reference) ??
       this.tags.get(`${reference}:latest`) ??
-      (this.images.has(reference) ? reference : null)
+      [...this.images.values()].find(({ id, digests }) => id === reference || digests.includes(reference))?.id ??
+      null
     );
   }
 

@@ -66,6 +66,8 @@ export class SimWorld {
   composeVersion: string;
   /** The IDs of the images that can be pulled, by reference. */
   readonly registry = new Map<string, string>();
+  /** Every image that was ever published, which stays available by its digest. */
+  readonly published = new Set<string>();
   /** Scripts the result of `exec`. If it returns undefined, the command is interpreted by `readScript`. */
   execResult: (container: SimContainer, command: readonly string[]) => SimExecResult | undefined = () => undefined;
   readonly #injectedFailures: InjectedFailure[] = [];
@@ -114,6 +116,7 @@ export class SimWorld {
   /** Adds an image to the registry but not to the engine. */
   publish(reference: string, version = '1'): void {
     this.registry.set(reference, computeSimImageId(reference, version));
+    this.published.add(computeSimImageId(reference, version));
   }
 
   /** Takes effect at the next start. `key` is an image reference or `project/service`, which has precedence. */

@@ -85,7 +85,7 @@ export function buildJobContainerSpec(input: JobInput): JobContainerSpec {
   const service: ComposeJson = input.service === null ? {} : (project.services?.[input.service] ?? null);
   if (service === null) fail(`the project has no service ${input.service}`);
   const image =
-    input.image ?? desired.services.find((candidate) => candidate.name === input.service)?.image ?? service.image;
+    input.image ?? service.image ?? desired.services.find((candidate) => candidate.name === input.service)?.image;
   if (!image) fail('neither the job nor its service has an image');
   const networkMode: string | null = input.networks === null ? (service.network_mode ?? null) : null;
   const networks = input.networks ?? (networkMode === null ? Object.keys(service.networks ?? {}) : []);

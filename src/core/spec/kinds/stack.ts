@@ -45,6 +45,18 @@ export const stackSettingFields = {
       default: 3,
     }),
   ),
+  imageUpdates: Type.Optional(
+    Type.Object(
+      {
+        schedule: Type.String({
+          minLength: 1,
+          maxLength: 200,
+          description: 'a cron expression of five fields in UTC such as "0 4 * * *", or `never` to override a default',
+        }),
+      },
+      { ...strict, description: 'when the controller checks the registry for tags that point to a new image' },
+    ),
+  ),
   timeout: Type.Optional(Duration),
   windows: Type.Optional(
     Type.Array(Window, {

@@ -1,5 +1,7 @@
 // The settings that app stacks and plain Compose stacks share.
+
 import { createHash } from 'node:crypto';
+import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
 import { matchGlob } from '../glob.ts';
@@ -29,6 +31,7 @@ export type StackSettings = Pick<
   | 'onFailure'
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
+  | 'imageSchedule'
   | 'timeoutMs'
   | 'windows'
   | 'backup'
@@ -42,6 +45,7 @@ export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | 
   const group =
     doc?.group ?? groups.find(([, globs]) => globs.some((glob) => matchGlob(canonical(glob), name)))?.[0] ?? null;
   const timeout = setting('timeout');
+  const imageSchedule = setting('imageUpdates')?.schedule;
   return {
     group,
     integrate: Object.fromEntries(
@@ -61,6 +65,7 @@ export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | 
     onFailure: setting('onFailure') ?? 'hold',
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
+    ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),
     timeoutMs: timeout === undefined ? null : parseDuration(timeout),
     windows: (setting('windows') ?? []).map(parseWindow),
     backup: doc?.backup ?? null,
@@ -72,6 +77,7 @@ export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic
   const diagnostics: Diagnostic[] = [];
   for (const [index, window] of (doc.windows ?? []).entries())
     diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
+  diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place(['imageUpdates', 'schedule'])));
   if (doc.backup) diagnostics.push(...checkBackupSchedules(doc.backup, (path) => checked.place(['backup', ...path])));
   if (doc.suspend?.until !== undefined && Number.isNaN(Date.parse(doc.suspend.until)))
     diagnostics.push({
@@ -82,6 +88,21 @@ export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic
       place: checked.place(['suspend', 'until']),
     });
   return diagnostics;
+}
+
+export function checkImageSchedule(schedule: string | undefined, place: Place): Diagnostic[] {
+  const problem = schedule === undefined || schedule === 'never' ? null : validateSchedule(schedule);
+  if (problem === null) return [];
+  return [
+    {
+      severity: 'error',
+      code: 'SPEC_INVALID',
+      summary: 'wrong value for `imageUpdates.schedule`',
+      detail: `${problem}; found ${schedule}`,
+      help: 'use five fields in UTC (minute, hour, day, month and weekday), or `never`',
+      place,
+    },
+  ];
 }
 
 const parseWindow = (window: NonNullable<Stack['windows']>[number]) => ({

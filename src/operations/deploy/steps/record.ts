@@ -1,19 +1,22 @@
 // The last deploy step, which stores the applied revision. A stack counts as deployed only after all other steps
 // succeeded.
 
-import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { observeImages, readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
+import { advanceTags, hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { finishImageRollback } from '../rollback.ts';
 import { settledKey } from './settle.ts';
 
 export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
   const { desired } = evaluated.resolved;
+  const images = observeImages(desired, evaluated.images.pins, evaluated.index);
   return {
     stack: evaluated.name,
     project: desired.project,
@@ -21,9 +24,8 @@ export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, ro
     source: evaluated.snapshot.revision.source,
     revision: evaluated.snapshot.revision.commit,
     atMs: run.deps.clock.nowMs(),
-    imageIds: Object.fromEntries(
-      desired.services.map((service) => [service.name, findObservedImage(evaluated.index, service.image)?.id ?? '']),
-    ),
+    imageIds: Object.fromEntries(desired.services.map((service) => [service.name, images[service.name]?.id ?? ''])),
+    images,
     roles,
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
@@ -47,15 +49,24 @@ export function record(run: DeployRun): Step<DeployTarget> {
       const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
       const before = store.applied(payload.stack);
       await source.pin(`stack-${payload.stack}`, evaluated.snapshot.revision.commit);
-      if (before && before.desired.digest !== evaluated.resolved.desired.digest) {
+      if (
+        before &&
+        (before.desired.digest !== evaluated.resolved.desired.digest || hasImageUpdates(evaluated.images))
+      ) {
         await source.pin(`stack-${payload.stack}-previous`, before.revision);
-        state.stack.previous.put(payload.stack, { revision: before.revision, digest: before.desired.digest });
+        state.stack.previous.put(payload.stack, {
+          revision: before.revision,
+          digest: before.desired.digest,
+          images: readAppliedImages(before, evaluated.index),
+        });
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
       await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
+      await advanceTags(run.ctx.forStack(evaluated.stack), evaluated, ctx.signal);
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
+      if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);
     },
     verify: () => {},
   };

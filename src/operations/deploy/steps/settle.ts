@@ -7,6 +7,7 @@ import { assessHealth, type Health, type HealthProblem } from '../../../core/sta
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { hasImageUpdates } from '../../images/stack-images.ts';
 import { readLogTail } from '../../runtime/log-tail.ts';
 import { createSupersededFault, type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
@@ -23,7 +24,9 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       const evaluated = await getEvaluation(run, ctx, payload.stack);
       const hasSettled = ctx.cache.get(settledKey.at(payload.stack)) !== undefined;
       const inSync =
-        evaluated.diff.changes.length === 0 && evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
+        evaluated.diff.changes.length === 0 &&
+        !hasImageUpdates(evaluated.images) &&
+        evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
       return { satisfied: hasSettled || (inSync && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {

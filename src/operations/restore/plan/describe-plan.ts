@@ -73,9 +73,9 @@ export async function describeRestorePlan(
 }
 
 /** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
-export function describeImageChanges({ index }: EvaluatedStack, manifest: Manifest): readonly string[] {
+export function describeImageChanges({ index, images }: EvaluatedStack, manifest: Manifest): readonly string[] {
   return manifest.images.flatMap(({ service, reference, imageId }) => {
-    const image = findObservedImage(index, reference);
+    const image = findObservedImage(index, images.pins[service]?.id ?? reference);
     if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
     if (imageId !== null && image.id !== imageId)
       return [`image ${reference} of ${service} has changed since the backup`];

@@ -1,0 +1,34 @@
+// Runs the scheduled registry checks, one stack at a time, and queues the stacks that have a new image.
+import { formatImage } from '../core/state/image-pin.ts';
+import { checkRegistry, type ImageCheckResult, isImageCheckDue } from '../operations/images/check-registry.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import type { ControllerScope } from './scope.ts';
+
+/** How often the controller looks for due checks. */
+export const IMAGE_CHECK_MS = 30_000;
+
+/** Never throws. A check that was interrupted stays due. */
+export async function runDueImageChecks(scope: ControllerScope, snapshot: FleetSnapshot | null): Promise<void> {
+  const { ctx, queue, reporter, stop } = scope;
+  const digests = new Map<string, Promise<string>>();
+  for (const stack of snapshot?.fleet.stacks.values() ?? []) {
+    try {
+      if (stop.aborted || !isImageCheckDue(ctx, stack)) continue;
+      const result = await checkRegistry(ctx.forStack(stack), stack.name, digests, stop);
+      reportCheck(scope, stack.name, result);
+      if (result.found.length > 0) queue.add(stack.name, 'new image');
+    } catch (error) {
+      if (!stop.aborted) reporter.logInternalError(`checking the images of ${stack.name}`, error);
+    }
+  }
+}
+
+function reportCheck({ deps, reporter }: ControllerScope, stack: string, result: ImageCheckResult): void {
+  for (const { from, to } of result.found)
+    reporter.emit(stack, 'info', 'ImageFound', `${to.reference} moved: ${formatImage(from)} → ${formatImage(to)}`);
+  if (result.newFailures.size > 0) {
+    const messages = [...result.newFailures.values()].map(({ message }) => message);
+    reporter.emit(stack, 'error', 'ImageCheckFailed', deps.redact(messages.join('; ')));
+  }
+  if (result.hasRecovered) reporter.emit(stack, 'info', 'ImageCheckRecovered', 'the registry can be read again');
+}

@@ -1,0 +1,67 @@
+// Lists the images that must be pulled or built before a diff can be applied.
+import type { StackDiff } from '../diff/change.ts';
+import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
+import { Fault } from '../fault.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import { formatImage, type ImagePin, type ImagePins } from '../state/image-pin.ts';
+import { LABELS } from '../state/labels.ts';
+import { findBuilder, findPinnedImage } from './pins.ts';
+
+export interface RequiredImages {
+  /** The platform to pull for, by image. */
+  readonly pull: ReadonlyMap<string, string | undefined>;
+  readonly build: readonly DesiredService[];
+}
+
+/** `pulled` holds what this deploy has pulled already, so that `pull_policy: always` pulls only once. */
+export function listRequiredImages(
+  { desired, diff, pins }: { readonly desired: Desired; readonly diff: StackDiff; readonly pins: ImagePins },
+  index: ObservedIndex,
+  pulled: ReadonlySet<string>,
+): RequiredImages {
+  const pull = new Map<string, string | undefined>();
+  const build = new Set<DesiredService>();
+  const requireImage = (service: DesiredService, image: string, builder: DesiredService | undefined): void => {
+    const local = findObservedImage(index, image);
+    if (builder) {
+      if (local?.labels[LABELS.build] !== builder.build?.digest) build.add(builder);
+    } else if (!local && service.pullPolicy === 'never')
+      throw new Fault('IMAGE_MISSING', `image ${image} is not on the engine and its pull_policy is never`, {
+        data: { image, service: service.name },
+      });
+    else if (!local || (service.pullPolicy === 'always' && diff.situation !== 'drift' && !pulled.has(image)))
+      pull.set(image, service.fields['platform']);
+  };
+  for (const service of desired.services) {
+    const isCreated = diff.changes.some(
+      (change) => change.service === service.name && (change.repair === 'create' || change.repair === 'recreate'),
+    );
+    if (!isCreated) continue;
+    const pin = pins[service.name];
+    if (!pin) requireImage(service, service.image, service.build ? service : findBuilder(desired, service.image));
+    else if (!findPinnedImage(index, pin)) pull.set(requireDigest(service, pin), service.fields['platform']);
+    for (const image of listAuxiliaryImages(service)) {
+      const builder = findBuilder(desired, image);
+      if (builder || !findObservedImage(index, image)) requireImage(service, image, builder);
+    }
+  }
+  return { pull, build: [...build] };
+}
+
+function requireDigest(service: DesiredService, pin: ImagePin): string {
+  if (pin.digest !== null && service.pullPolicy !== 'never') return pin.digest;
+  throw new Fault(
+    'IMAGE_MISSING',
+    `image ${formatImage({ ...pin, digest: null })} of service ${service.name} is no longer on the engine and cannot be pulled; load it again, or run \`windlass apply\` to deploy what ${service.image} points to now`,
+    { data: { image: pin.id, service: service.name } },
+  );
+}
+
+/** Lists the images of `pre_start` hooks and `type: image` mounts, which Compose needs only after it stops a container. */
+function listAuxiliaryImages({ fields }: DesiredService): readonly string[] {
+  const isMount = (path: string): boolean =>
+    /^volumes\.\d+\.source$/.test(path) && fields[path.replace(/source$/, 'type')] === 'image';
+  return Object.entries(fields)
+    .filter(([path, value]) => (/^pre_start\.\d+\.image$/.test(path) || isMount(path)) && !value.startsWith('~'))
+    .map(([, image]) => image);
+}

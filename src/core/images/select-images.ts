@@ -1,0 +1,130 @@
+// Decides which image each service should run. A service keeps its deployed image until something asks for another.
+import { listProjectContainers } from '../diff/containers.ts';
+import { diffFields } from '../diff/fields.ts';
+import { findChangedMounts } from '../diff/mounts.ts';
+import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
+import type { Applied, Attempt } from '../state/applied.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import type { ImagePin, ImagePins, ImageSelection, RegistryUpdate } from '../state/image-pin.ts';
+import { LABELS } from '../state/labels.ts';
+import { createPin, findBuildDigest, findPinnedImage, isSameReference, readAppliedImages } from './pins.ts';
+
+/** Without any option, the deployed images are kept, as a heal requires. */
+export interface ImageOptions {
+  /**
+   * - `automatic`: takes what a registry check found, and continues the update of an unfinished deploy.
+   * - `manual`: takes what a registry check found, and tags that moved on the engine.
+   */
+  readonly updates?: 'automatic' | 'manual';
+  /** The images that a rollback returns to. They take precedence over updates. */
+  readonly rollback?: ImagePins | undefined;
+  /** Runs an earlier build of the same inputs, if the engine still has it, instead of building again. */
+  readonly reusesBuilds?: boolean;
+}
+
+export interface ImageInput extends ImageOptions {
+  readonly desired: Desired;
+  readonly index: ObservedIndex;
+  readonly applied: Applied | null;
+  readonly attempt: Attempt | null;
+  /** By service. Empty unless the stack opted in. */
+  readonly registry: Readonly<Record<string, RegistryUpdate>>;
+  /** The IDs of the images that were rolled back. */
+  readonly rejected: readonly string[];
+}
+
+export function selectImages(input: ImageInput): ImageSelection {
+  const { desired, applied, index } = input;
+  const deployed = applied ? readAppliedImages(applied, index) : {};
+  const pins: Record<string, ImagePin> = {};
+  const updates: Record<string, ImagePin> = {};
+  const skipped = new Set<string>();
+  for (const service of desired.services) {
+    const current = keepIfApplicable(input, service, deployed[service.name]);
+    const target = keepIfApplicable(input, service, input.rollback?.[service.name]);
+    const pin =
+      target && (current || isObtainable(input, target))
+        ? target
+        : current
+          ? selectSuccessor(input, service, current)
+          : findEarlierBuild(input, service);
+    if (!pin) continue;
+    pins[service.name] = pin;
+    if (current && pin.id !== current.id) updates[service.name] = pin;
+    else if (current && isNewestRejected(input, service, current)) skipped.add(service.image);
+  }
+  return { pins, updates, isRollback: input.rollback !== undefined, skipped: [...skipped] };
+}
+
+function keepIfApplicable(input: ImageInput, service: DesiredService, pin: ImagePin | undefined): ImagePin | undefined {
+  if (!pin || !isSameReference(pin.reference, service.image)) return undefined;
+  if (pin.build !== findBuildDigest(input.desired, service)) return undefined;
+  // A built image that was pruned can only be built again, from the same inputs.
+  return pin.build === undefined || isObtainable(input, pin) ? pin : undefined;
+}
+
+const isObtainable = ({ index, desired }: ImageInput, pin: ImagePin): boolean =>
+  pin.digest !== null ||
+  findPinnedImage(index, pin) !== undefined ||
+  listProjectContainers(index, desired.project).some((container) => container.imageId === pin.id);
+
+/** Returns undefined if the service follows its tag. */
+function selectSuccessor(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
+  const { updates, attempt, rejected } = input;
+  if (!updates || input.rollback) return current;
+  const finding = input.registry[service.name];
+  const found =
+    finding?.replaces === current.id && !rejected.includes(finding.pin.id)
+      ? keepIfApplicable(input, service, finding.pin)
+      : undefined;
+  const moved = findMovedTag(input, service, current);
+  if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
+    // The hooks of the unfinished update may have migrated data, so only a later finding or a rollback replaces it.
+    const begun = keepIfApplicable(input, service, attempt.imageUpdates?.[service.name]);
+    const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
+    if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;
+  }
+  if (updates === 'manual' && moved && moved.id !== found?.id && moved.id !== found?.staleTagId) return moved;
+  if (found) return found;
+  if (isPulledAgain(input, service) || (moved && isRedefined(input, service))) return undefined;
+  return updates === 'manual' && !isObtainable(input, current) ? undefined : current;
+}
+
+function findMovedTag(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
+  const { index, desired, rejected } = input;
+  const image = findObservedImage(index, service.image);
+  if (!image || image === findPinnedImage(index, current) || image.id === current.id) return undefined;
+  if (image.id === current.staleTagId || rejected.includes(image.id)) return undefined;
+  // After a failed deploy or a rollback, the tag of a built image points to the build of another revision.
+  if (current.build !== undefined && image.labels[LABELS.build] !== current.build) return undefined;
+  return createPin(desired, service, image.id, index);
+}
+
+function isNewestRejected(
+  { registry, index, rejected }: ImageInput,
+  service: DesiredService,
+  current: ImagePin,
+): boolean {
+  const newest = registry[service.name]?.pin.id ?? findObservedImage(index, service.image)?.id ?? current.id;
+  return newest !== current.id && rejected.includes(newest);
+}
+
+function isRedefined({ applied }: ImageInput, service: DesiredService): boolean {
+  const before = applied?.desired.services.find(({ name }) => name === service.name);
+  return !before || diffFields(before, service).length > 0 || findChangedMounts(before, service).length > 0;
+}
+
+/** `pull_policy: always` pulls when its service changes, and the services that share the image stay on one version. */
+const isPulledAgain = (input: ImageInput, { image }: DesiredService): boolean =>
+  input.desired.services.some(
+    (service) =>
+      service.pullPolicy === 'always' && isSameReference(service.image, image) && isRedefined(input, service),
+  );
+
+function findEarlierBuild({ reusesBuilds, desired, index }: ImageInput, service: DesiredService): ImagePin | undefined {
+  const build = reusesBuilds ? findBuildDigest(desired, service) : undefined;
+  if (!build || findObservedImage(index, service.image)?.labels[LABELS.build] === build) return undefined;
+  // An image with a tag of its own only inherited the label from its base.
+  const image = index.observed.images.find(({ labels, tags }) => labels[LABELS.build] === build && tags.length === 0);
+  return image && createPin(desired, service, image.id, index);
+}

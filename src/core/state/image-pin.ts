@@ -1,0 +1,43 @@
+// Identifies the exact image that a service runs, whatever its tag points to now.
+
+export interface ImagePin {
+  /** The service's `image`. A pin no longer applies once this changes. */
+  readonly reference: string;
+  /** The digest of the build inputs, if the stack builds the image. A pin no longer applies once this changes. */
+  readonly build?: string;
+  readonly id: string;
+  /** `REPOSITORY@sha256:…`, by which a pruned image is pulled again. Null if the image came from no registry. */
+  readonly digest: string | null;
+  /** What the local tag pointed to when the registry had this image. That image is older, so it is not an update. */
+  readonly staleTagId?: string;
+}
+
+/** By service. */
+export type ImagePins = Readonly<Record<string, ImagePin>>;
+
+export interface ImageSelection {
+  /** A service without a pin runs what its tag points to after the pull or build. */
+  readonly pins: ImagePins;
+  /** The pins that replace a deployed image of the same name. They make the deploy an update. */
+  readonly updates: ImagePins;
+  readonly isRollback: boolean;
+  /** The names whose newest image is skipped, because it was rolled back. */
+  readonly skipped: readonly string[];
+}
+
+/** An image that a scheduled check found in the registry. */
+export interface RegistryUpdate {
+  readonly pin: ImagePin;
+  /** The ID of the image that was deployed at the time. The finding is outdated once another one is. */
+  readonly replaces: string;
+  readonly foundAtMs: number;
+}
+
+export function haveSameImages(a: ImagePins = {}, b: ImagePins = {}): boolean {
+  const services = new Set([...Object.keys(a), ...Object.keys(b)]);
+  return [...services].every((service) => a[service]?.id === b[service]?.id);
+}
+
+/** Abbreviates the registry digest, or else the image ID, as `docker images` does. */
+export const formatImage = ({ id, digest }: Pick<ImagePin, 'id' | 'digest'>): string =>
+  (digest ?? id).replace(/^.*sha256:/, '').slice(0, 12);

@@ -1,0 +1,110 @@
+// Checks the registry for moved tags on a stack's schedule. It only stores what it finds; a normal deploy does the rest.
+import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { asFault, type Fault } from '../../core/fault.ts';
+import { getRepository, isSameReference, readAppliedImages } from '../../core/images/pins.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { DesiredService } from '../../core/state/desired.ts';
+import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
+import { isDue } from '../../core/status/schedule.ts';
+import type { OperationContext } from '../context.ts';
+
+/** A failed check does not wait for the next scheduled time, which may be a week away. */
+const RETRY_MS = 15 * 60_000;
+const PULL_DEADLINE_MS = 30 * 60_000;
+
+export interface ImageCheckResult {
+  /** The updates that no earlier check found. */
+  readonly found: readonly { readonly from: ImagePin; readonly to: ImagePin }[];
+  /** The errors of the images that the previous check could still read. */
+  readonly newFailures: ReadonlyMap<string, Fault>;
+  readonly hasRecovered: boolean;
+}
+
+/** The first check is due at the first scheduled time after the schedule was seen. */
+export function isImageCheckDue({ deps }: OperationContext, { name, imageSchedule }: LoadedStack): boolean {
+  const checks = deps.state.stack.imageChecks;
+  const last = checks.get(name);
+  const nowMs = deps.clock.nowMs();
+  if (!imageSchedule || !deps.store.applied(name)) {
+    if (last) checks.delete(name);
+    return false;
+  }
+  if (!last) checks.put(name, { checkedAtMs: nowMs, updates: {}, failing: [] });
+  if (!last) return false;
+  return (
+    isDue(imageSchedule, last.checkedAtMs, nowMs) || (last.failing.length > 0 && nowMs - last.checkedAtMs >= RETRY_MS)
+  );
+}
+
+/** An image that did not come from its tag's repository must not be replaced by whatever has that name in a registry. */
+const followsRegistry = (service: DesiredService, { digest }: ImagePin): boolean =>
+  service.pullPolicy !== 'never' &&
+  !service.image.includes('@') &&
+  digest !== null &&
+  getRepository(digest) === getRepository(service.image);
+
+/** `digests` holds the registry's responses by image, so that stacks with the same image cause one request. */
+export async function checkRegistry(
+  ctx: OperationContext,
+  stack: string,
+  digests: Map<string, Promise<string>>,
+  signal: AbortSignal,
+): Promise<ImageCheckResult> {
+  const { store, state, clock, engine } = ctx.deps;
+  const applied = store.applied(stack);
+  const last = state.stack.imageChecks.get(stack);
+  const deployed = applied ? readAppliedImages(applied, await ctx.observer.observe('known')) : {};
+  const updates: Record<string, RegistryUpdate> = {};
+  const found: { from: ImagePin; to: ImagePin }[] = [];
+  const failures = new Map<string, Fault>();
+  for (const service of applied?.desired.services ?? []) {
+    const current = deployed[service.name];
+    if (!current || !followsRegistry(service, current)) continue;
+    const earlier = last?.updates[service.name];
+    try {
+      const request = digests.get(service.image) ?? engine.readRegistryDigest(service.image, signal);
+      digests.set(service.image, request);
+      const digest = `${getRepository(service.image)}@${await request}`;
+      if (isSameReference(digest, current.digest ?? '')) continue;
+      const pin = await pullByDigest(ctx, service, digest, signal);
+      // The digest of a multi-platform image also changes when only another platform was rebuilt.
+      if (pin.id === current.id) continue;
+      const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
+      updates[service.name] = isKnown ? earlier : { pin, replaces: current.id, foundAtMs: clock.nowMs() };
+      const isRejected = state.stack.rejectedImages.get(stack)?.includes(pin.id);
+      if (!isKnown && !isRejected && !found.some(({ to }) => to.id === pin.id)) found.push({ from: current, to: pin });
+    } catch (error) {
+      signal.throwIfAborted();
+      const fault = asFault(error, 'IMAGE_PULL_FAILED');
+      if (fault.code === 'ENGINE_UNREACHABLE') throw fault;
+      failures.set(service.image, fault);
+      if (earlier) updates[service.name] = earlier;
+    }
+  }
+  state.stack.imageChecks.put(stack, { checkedAtMs: clock.nowMs(), updates, failing: [...failures.keys()] });
+  const wasFailing = last?.failing ?? [];
+  return {
+    found,
+    newFailures: new Map([...failures].filter(([image]) => !wasFailing.includes(image))),
+    hasRecovered: wasFailing.length > 0 && failures.size === 0,
+  };
+}
+
+/** A pull by digest moves no tag, so nothing else on the engine is affected before the update is deployed. */
+async function pullByDigest(
+  { deps, observer }: OperationContext,
+  service: DesiredService,
+  digest: string,
+  signal: AbortSignal,
+): Promise<ImagePin> {
+  let index = await observer.observe('known');
+  if (!findObservedImage(index, digest)) {
+    const deadline = AbortSignal.any([signal, AbortSignal.timeout(PULL_DEADLINE_MS)]);
+    await deps.engine.pull(digest, deadline, service.fields['platform']);
+    index = await observer.observe('known');
+  }
+  const image = findObservedImage(index, digest);
+  if (!image) throw new Error(`the engine does not list ${digest} after pulling it`);
+  const staleTagId = findObservedImage(index, service.image)?.id ?? '';
+  return { reference: service.image, id: image.id, digest, staleTagId };
+}

@@ -1,0 +1,55 @@
+// Makes a Compose model name the pinned images, so that no container or job gets the image of a tag that has moved.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { namePinnedImage } from '../../core/images/pins.ts';
+import { selectImages } from '../../core/images/select-images.ts';
+import type { Model } from '../../core/state/desired.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { Resolved } from '../resolve/resolved.ts';
+import type { EngineObserver } from '../runtime/engine-observer.ts';
+
+/** Leaves the model as it is while the tags point to the pinned images. */
+function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
+  const renamed = Object.entries(pins)
+    .map(([service, pin]) => ({ service, pin, name: namePinnedImage(index, pin) }))
+    .filter(({ pin, name }) => name !== pin.reference);
+  if (renamed.length === 0) return model;
+  const project = JSON.parse(model.text) as { services: Record<string, { image?: string }> };
+  for (const { service, name } of renamed) {
+    const definition = project.services[service];
+    if (definition) definition.image = name;
+  }
+  return { ...model, text: JSON.stringify(project) };
+}
+
+/** The tags are read when the model is used, because they can move while a deploy pulls or runs its hooks. */
+export function pinResolved(resolved: Resolved, pins: ImagePins, observe: () => Promise<ObservedIndex>): Resolved {
+  const unpinned = resolved.unpinned ?? resolved;
+  return {
+    ...unpinned,
+    unpinned,
+    async model(signal) {
+      const model = await unpinned.model(signal);
+      return Object.keys(pins).length === 0 ? model : pinModel(model, pins, await observe());
+    },
+  };
+}
+
+/** Loads the model with the deployed images, unless an evaluation has already selected its images. */
+export async function loadPinnedModel(
+  { deps, observer }: { readonly deps: Dependencies; readonly observer: EngineObserver },
+  source: Pick<Resolved, 'desired' | 'unpinned'> & { model(signal: AbortSignal): Promise<Model> },
+  signal: AbortSignal,
+): Promise<Model> {
+  const model = await source.model(signal);
+  const { desired } = source;
+  const applied = deps.store.applied(desired.stack);
+  if (source.unpinned || !applied) return model;
+  const index = await observer.observe('known');
+  const { pins } = selectImages({ desired, index, applied, attempt: null, registry: {}, rejected: [] });
+  // A hook that is resumed after a crash belongs to the unfinished update.
+  const attempt = deps.store.attempt(desired.stack);
+
+  const begun = attempt?.digest === desired.digest ? attempt.imageUpdates : {};
+  return pinModel(model, { ...pins, ...begun }, index);
+}

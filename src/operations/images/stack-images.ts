@@ -1,0 +1,70 @@
+// Selects a stack's images from its stored state, and stores what a deploy or rollback did to them.
+import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import { readAppliedImages } from '../../core/images/pins.ts';
+import { type ImageOptions, selectImages } from '../../core/images/select-images.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { type Applied, type Attempt, hasSameTarget } from '../../core/state/applied.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { ImagePins, ImageSelection } from '../../core/state/image-pin.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EngineObserver } from '../runtime/engine-observer.ts';
+
+const MAX_REJECTED_IMAGES = 100;
+
+export function selectStackImages(
+  { store, state }: Dependencies,
+  stack: LoadedStack,
+  desired: Desired,
+  index: ObservedIndex,
+  options: ImageOptions,
+): ImageSelection {
+  return selectImages({
+    ...options,
+    desired,
+    index,
+    applied: store.applied(stack.name),
+    attempt: store.attempt(stack.name),
+    registry: (stack.imageSchedule && state.stack.imageChecks.get(stack.name)?.updates) || {},
+    rejected: state.stack.rejectedImages.get(stack.name) ?? [],
+  });
+}
+
+/** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */
+export function dropRecordedUpdates(images: ImageSelection, applied: Applied | null): ImageSelection {
+  const pending = Object.entries(images.updates).filter(([service, { id }]) => applied?.images?.[service]?.id !== id);
+  return { ...images, updates: Object.fromEntries(pending) };
+}
+
+export const hasImageUpdates = ({ updates }: ImageSelection): boolean => Object.keys(updates).length > 0;
+
+/** Whether the attempt was for the same desired state and the same images, so that its progress counts. */
+export const isAttemptOf = (attempt: Attempt | null, { resolved, images }: EvaluatedStack): boolean =>
+  hasSameTarget(attempt, resolved.desired.digest, images.updates);
+
+/** Keeps the images from being deployed as an update again, until the stack is resumed. */
+export function rejectImages({ state }: Dependencies, stack: string, images: ImagePins): void {
+  const ids = Object.values(images).map(({ id }) => id);
+  if (ids.length === 0) return;
+  const before = state.stack.rejectedImages.get(stack) ?? [];
+  state.stack.rejectedImages.put(stack, [...new Set([...before, ...ids])].slice(-MAX_REJECTED_IMAGES));
+}
+
+/**
+ * Points the local tags to the images that came from the registry, as `docker pull` would have. Otherwise a drill or a
+ * reinstall would start an older version on the data. This waits for the deploy's success, because tags are shared.
+ */
+export async function advanceTags(
+  { deps: { engine }, observer }: { readonly deps: Dependencies; readonly observer: EngineObserver },
+  { images, applied }: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<void> {
+  if (images.isRollback || !applied || !hasImageUpdates(images)) return;
+  const index = await observer.observe('known');
+  const deployed = readAppliedImages(applied, index);
+  for (const [service, pin] of Object.entries(images.updates)) {
+    const tagged = findObservedImage(index, pin.reference)?.id;
+    const isOlder = tagged === undefined || tagged === pin.staleTagId || tagged === deployed[service]?.id;
+    if (pin.staleTagId !== undefined && isOlder) await engine.tagImage(pin.id, pin.reference, signal);
+  }
+}

@@ -1,0 +1,17 @@
+// The stored results of a stack's registry checks, and the images that were built for it.
+import type { RegistryUpdate } from '../../core/state/image-pin.ts';
+
+export interface ImageCheck {
+  /** The time of the last check, or else when the schedule was first seen. */
+  readonly checkedAtMs: number;
+  /** By service. */
+  readonly updates: Readonly<Record<string, RegistryUpdate>>;
+  /** The images that the last check could not read. Each failure is reported only when it begins. */
+  readonly failing: readonly string[];
+}
+
+export interface BuiltImage {
+  readonly id: string;
+  /** The tag that the build gave it. */
+  readonly reference: string;
+}

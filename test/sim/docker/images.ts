@@ -1,0 +1,30 @@
+// The simulated registry, and the removal of images.
+import { Fault } from '../../../src/core/fault.ts';
+import { getRepository } from '../../../src/core/images/pins.ts';
+import { computeSimImageId, type SimWorld } from './world.ts';
+
+const toDigest = (id: string): string => computeSimImageId('manifest', id);
+
+export function readSimDigest(world: SimWorld, image: string): string {
+  const id = world.registry.get(image);
+  if (id === undefined)
+    throw new Fault('IMAGE_PULL_FAILED', `cannot check ${image}: manifest unknown`, { data: { image } });
+  return toDigest(id);
+}
+
+export function pullSimImage({ engine, registry, published }: SimWorld, image: string): void {
+  const tagged = registry.get(image);
+  const id = tagged ?? [...published].find((candidate) => image.endsWith(`@${toDigest(candidate)}`));
+  if (id === undefined) throw new Fault('IMAGE_MISSING', `cannot pull ${image}: manifest unknown`, { data: { image } });
+  if (engine.imageId(image) === id) return;
+  const digests = [`${getRepository(image)}@${toDigest(id)}`];
+  engine.addImage({ labels: {}, behaviour: null, ...engine.images.get(id), id, digests }, tagged ? image : null);
+}
+
+export function removeSimImage({ engine }: SimWorld, id: string): boolean {
+  const tags = [...engine.tags].filter(([, target]) => target === id);
+  if (tags.length > 1 || [...engine.containers.values()].some(({ spec }) => spec.imageId === id)) return false;
+  for (const [tag] of tags) engine.untag(tag);
+  engine.images.delete(id);
+  return true;
+}
