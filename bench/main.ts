@@ -9,6 +9,7 @@ import { benchMemory, type MemoryRow } from './memory.ts';
 import { benchNoop } from './noop.ts';
 import { bench as benchPlanEngine } from './plan-engine.ts';
 import type { Row } from './rig.ts';
+import { benchRollout, type LossRow } from './rollout.ts';
 import { benchVersion } from './version.ts';
 
 const { values } = parseArgs({
@@ -20,7 +21,7 @@ if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks 
   process.exit(3);
 }
 
-const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = {
+const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossRow)[]>> = {
   version: async () => [await benchVersion()],
   'plan-engine': async () => {
     const { bench, oursMs, cells } = await benchPlanEngine();
@@ -45,6 +46,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow)[]>> = 
   },
   deploy: () => benchDeploy(),
   heal: () => benchHeal(),
+  rollout: () => benchRollout(),
   memory: () => benchMemory(stacks ?? 1_000),
   backup: () => benchBackup(),
 };
@@ -58,6 +60,8 @@ for (const name of names) {
   process.stderr.write(`bench: ${name} …\n`);
   for (const row of await BENCHMARKS[name]!()) {
     if (values.json) process.stdout.write(`${JSON.stringify(row)}\n`);
+    else if ('lost' in row)
+      process.stdout.write(`${row.bench.padEnd(40)} lost ${row.lost.join(' ')} of ${row.requests}   ${row.note}\n`);
     else if ('oursMib' in row) {
       const budget = `budget ${row.budgetMib} MiB: ${row.oursMib <= row.budgetMib ? 'met' : 'MISSED'}`;
       process.stdout.write(

@@ -11,7 +11,7 @@ const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
 const READY_MS = 30_000;
 const NOBODY = 65_534;
 
-export type ServerName = 'minio' | 'vault' | 'sops' | 'docker-compose' | 'sshd' | 'docker-registry' | 'systemd-analyze';
+export type ServerName = 'minio' | 'vault' | 'sops' | 'traefik' | 'caddy' | 'docker-compose' | 'sshd' | 'docker-registry' | 'systemd-analyze';
 
 export interface Program {
   readonly path: string;
