@@ -1,5 +1,5 @@
 // Counts the requests that are lost behind Traefik and Caddy while a service is updated.
-import { execFile, spawn } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -41,6 +41,12 @@ const CADDYFILE = `{
 }
 `;
 
+/** The test image has no shared libraries, so a program from the host needs those of the host. */
+function listLibraryMounts(program: string): readonly string[] {
+  const paths = spawnSync('ldd', [program], { encoding: 'utf8' }).stdout.match(/\/\S+/g) ?? [];
+  return paths.map((path) => `${path}:${path}:ro`);
+}
+
 function buildComposeFile(version: number, script: string, caddy: { path: string; port: number }): string {
   const web = {
     image: 'windlass-test/busybox:1',
@@ -54,7 +60,7 @@ function buildComposeFile(version: number, script: string, caddy: { path: string
   const proxy = {
     image: 'windlass-test/busybox:1',
     command: ['/caddy', 'run', '--adapter', 'caddyfile', '--config', '/Caddyfile'],
-    volumes: [`${caddy.path}:/caddy:ro`, './Caddyfile:/Caddyfile:ro'],
+    volumes: [`${caddy.path}:/caddy:ro`, './Caddyfile:/Caddyfile:ro', ...listLibraryMounts(caddy.path)],
     ports: [`127.0.0.1:${caddy.port}:80`],
   };
   return JSON.stringify({ services: { web, proxy } });
