@@ -52,8 +52,18 @@ function buildComposeFile(version: number, script: string, caddy: { path: string
     image: 'windlass-test/busybox:1',
     command: ['sh', '-c', script],
     environment: { VERSION: String(version) },
-    labels: { 'traefik.http.routers.web.rule': 'PathPrefix(`/`)', 'traefik.http.services.web.loadbalancer.server.port': '8080', bench: PROJECT },
-    healthcheck: { test: 'wget -qO- http://127.0.0.1:8080/health', interval: '1s', retries: 2, start_period: '5s', start_interval: '1s' },
+    labels: {
+      'traefik.http.routers.web.rule': 'PathPrefix(`/`)',
+      'traefik.http.services.web.loadbalancer.server.port': '8080',
+      bench: PROJECT,
+    },
+    healthcheck: {
+      test: 'wget -qO- http://127.0.0.1:8080/health',
+      interval: '1s',
+      retries: 2,
+      start_period: '5s',
+      start_interval: '1s',
+    },
     deploy: { update_config: { order: 'start-first', monitor: '2s' } },
     'x-windlass': { drain: { command: ['rm', '-f', '/run/www/health'], delay: '7s' } },
   };

@@ -11,7 +11,16 @@ const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
 const READY_MS = 30_000;
 const NOBODY = 65_534;
 
-export type ServerName = 'minio' | 'vault' | 'sops' | 'traefik' | 'caddy' | 'docker-compose' | 'sshd' | 'docker-registry' | 'systemd-analyze';
+export type ServerName =
+  | 'minio'
+  | 'vault'
+  | 'sops'
+  | 'traefik'
+  | 'caddy'
+  | 'docker-compose'
+  | 'sshd'
+  | 'docker-registry'
+  | 'systemd-analyze';
 
 export interface Program {
   readonly path: string;
