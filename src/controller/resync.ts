@@ -28,6 +28,7 @@ export class Resync {
   readonly #parts: ResyncParts;
   #resyncing: Promise<void> | null = null;
   #pendingResync: string | null = null;
+  #lastCommit = '';
   /** The port and name conflicts of the last resync. A conflict between two new stacks only shows in a resync. */
   readonly #conflicts = new Map<string, Fault>();
 
@@ -98,6 +99,10 @@ export class Resync {
       monitor.reportError(error);
       return;
     }
+    // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
+    if (this.#lastCommit !== snapshot.revision.commit)
+      for (const { name } of evaluations) if (queue.isBusy(name)) queue.hint(name, trigger);
+    this.#lastCommit = snapshot.revision.commit;
     this.#conflicts.clear();
     monitor.trackExternalContainers(evaluations);
     for (const evaluation of evaluations) {
