@@ -1,13 +1,15 @@
 // Plans the heals that cover only part of a stack: after a failed deploy, and while some of its containers are
 // deliberately stopped. Each result is an evaluation whose diff is reduced to the changes to apply.
-import { findObservedImage } from '../../core/diff/observed-index.ts';
+
 import { isOneShot, replacesContainer, selectSafeRepairs } from '../../core/diff/safe-repairs.ts';
 import { selectDeployPhases } from '../../core/hook/select-phases.ts';
+import { findPinnedImage } from '../../core/images/pins.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
+import { isAttemptOf } from '../images/stack-images.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
@@ -18,11 +20,11 @@ export function planPartialHeal(
   excluded: ReadonlySet<string>,
   mayCreate: (service: DesiredService) => boolean = () => true,
 ): EvaluatedStack {
-  const { applied, diff, index, resolved, stack } = evaluated;
+  const { applied, diff, images, index, resolved, stack } = evaluated;
   // A partial heal neither pulls images nor writes files.
   const hasInputs = (service: DesiredService): boolean => {
-    const image = findObservedImage(index, service.image);
-    const isAppliedImage = image !== undefined && image.id === applied?.imageIds[service.name];
+    const pin = images.pins[service.name];
+    const isAppliedImage = pin !== undefined && findPinnedImage(index, pin) !== undefined;
     return isAppliedImage && (service.mounts.length === 0 || areFilesWritten(ctx.deps, stack));
   };
   const changes = selectSafeRepairs({
@@ -47,16 +49,16 @@ export function planHealsAfterFailure(
 ): readonly EvaluatedStack[] {
   const attempt = ctx.deps.store.attempt(name);
   if (!attempt?.lastFault || attempt.operation === 'restore') return [];
-  const failed = newer?.resolved.desired.digest === attempt.digest ? newer : null;
+  const failed = newer && isAttemptOf(attempt, newer) ? newer : null;
   if (mayHaveRunPreHooks(attempt, failed)) return [];
   const hasOneShotFailed = attempt.lastFault.code === 'ONE_SHOT_FAILED';
   const heals: EvaluatedStack[] = [];
-  if (applied?.diff.situation === 'drift' && applied.resolved.desired.digest !== attempt.digest) {
+  if (applied?.diff.situation === 'drift' && !isAttemptOf(attempt, applied)) {
     // A missing server may be one that the deploy removed on purpose, unless the deploy stopped at its migration.
     const mayCreateAny = hasOneShotFailed && !hasReplacedServer(applied);
     const isUnchanged = (before: DesiredService): boolean =>
       failed?.resolved.desired.services.some(
-        (after) => after.name === before.name && isSameDefinition(before, after),
+        (after) => after.name === before.name && isSameDefinition(before, after) && !failed.images.updates[after.name],
       ) ?? false;
     heals.push(planPartialHeal(ctx, applied, excluded, (service) => mayCreateAny || isUnchanged(service)));
   }

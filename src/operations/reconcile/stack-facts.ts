@@ -1,9 +1,11 @@
 // Collects the plain facts about an evaluated stack that `decide` and `conclude` work from.
+
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { FaultFacts } from '../../core/status/outcome.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 import { followsOtherDeploy } from './follows-deploy.ts';
 import { needsWork } from './needs-work.ts';
@@ -48,7 +50,11 @@ export function collectStackFacts(
     drift: isRejoin ? 'heal' : stack.drift,
     onFailure: stack.onFailure,
     oneShotAttempts: stack.oneShotAttempts,
-    oneShotFailures: countOneShotFailures(attempt, snapshot.revision.commit, resolved.desired.digest),
+    oneShotFailures: countOneShotFailures(
+      isAttemptOf(attempt, evaluated) ? attempt : null,
+      snapshot.revision.commit,
+      resolved.desired.digest,
+    ),
     oneShotFault:
       attempt?.lastFault?.code === 'ONE_SHOT_FAILED' ? { ...attempt.lastFault, code: 'ONE_SHOT_FAILED' } : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],

@@ -101,6 +101,26 @@ describe('a tag that moved on the engine', () => {
     expect(await sim.apply()).toBeNull();
   });
 
+  it('does not come with a commit that changes another service', async () => {
+    await install();
+    sim.world.moveTag(IMAGE, '2');
+    sim.source.push({ 'stacks/shop/compose.yaml': `${compose()}  side: { image: "windlass-test/web:1" }\n` });
+    await sim.apply();
+    expect(sim.deps.store.applied('shop')?.imageIds['web']).toBe(version('1'));
+  });
+
+  it('is drift once another tool has replaced the container', async () => {
+    await install();
+    const [container] = sim.world.containersOf('shop');
+    removeContainers();
+    sim.world.engine.start(sim.world.engine.create({ ...container!.spec, imageId: sim.world.moveTag(IMAGE, '2') }));
+    expect(await sim.evaluate()).toMatchObject([
+      { diff: { situation: 'drift', changes: [{ cause: 'image-differs' }] } },
+    ]);
+    await apply();
+    expect([sim.deps.store.applied('shop')?.imageIds, await sim.apply()]).toEqual([{ web: version('2') }, null]);
+  });
+
   it('is followed when a commit changes the service', async () => {
     await install();
     sim.world.moveTag(IMAGE, '2');
@@ -210,6 +230,29 @@ describe('a tag that moved in the registry', () => {
     sim.world.publish(IMAGE, '3');
     await waitUntilRunning('3');
     expect(listLastPhases()).toEqual(['pre_update', 'post_update']);
+  });
+
+  it('leaves the old server running and healed if its migration fails, until a newer image passes', async () => {
+    const wait = ', depends_on: { migrate: { condition: service_completed_successfully } }';
+    sim.world.publish(IMAGE, '1');
+    sim.source.push({
+      'stacks/shop/compose.yaml': `${compose(wait)}  migrate: { image: "${IMAGE}", command: "true" }\n`,
+      ...settings(SCHEDULE),
+    });
+    await apply();
+    await startController();
+    sim.world.setBehaviour('shop/migrate', behaviours.exit1);
+    sim.world.publish(IMAGE, '2');
+    await pass(20 * MINUTE);
+    expect(listRuns().filter(({ outcome }) => outcome === 'failed')).toHaveLength(3);
+    const findServer = () => sim.world.containersOf('shop').find(({ name }) => name === 'shop-web-1');
+    sim.world.engine.remove(findServer()!);
+    await pass(MINUTE);
+    expect(findServer()).toMatchObject({ state: 'running', spec: { imageId: version('1') } });
+    sim.world.setBehaviour('shop/migrate', null);
+    sim.world.publish(IMAGE, '3');
+    await pass(10 * MINUTE, () => readReady()?.status === 'True');
+    expect(listImages()).toEqual([version('3'), version('3')]);
   });
 
   it('stays rolled back after a manual rollback', async () => {
