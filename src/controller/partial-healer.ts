@@ -50,23 +50,23 @@ export class PartialHealer {
     };
   }
 
-  /** Heals the services that are not in their grace period. Returns whether it changed anything. */
-  healAround(evaluated: EvaluatedStack, grace: Grace, trigger: string): Promise<boolean> {
+  /** Heals the services that are not in their grace period. */
+  healAround(evaluated: EvaluatedStack, grace: Grace, trigger: string): Promise<void> {
     const { ctx, deps } = this.#scope;
     const attempt = deps.store.attempt(evaluated.name);
     const heal = planPartialHeal(ctx, { ...evaluated, attempt }, grace.services);
     return this.#apply(evaluated.name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
   }
 
-  /** Heals the servers that a failed deploy left running. Returns whether it changed anything. */
+  /** Heals the servers that a failed deploy left running. */
   async healAfterFailure(
     name: string,
     newer: EvaluatedStack | null,
     index: ObservedIndex,
     trigger: string,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const { ctx, deps, queue } = this.#scope;
-    if (!deps.store.attempt(name)?.lastFault) return false;
+    if (!deps.store.attempt(name)?.lastFault) return;
     const applied = await ctx.revisions.evaluateApplied(name, index);
     const stack = (newer ?? applied)?.stack;
     const grace = stack ? this.trackStops({ name, stack, index }) : null;
@@ -75,16 +75,16 @@ export class PartialHealer {
     return this.#apply(name, heals, trigger);
   }
 
-  async #apply(name: string, heals: readonly EvaluatedStack[], trigger: string): Promise<boolean> {
+  async #apply(name: string, heals: readonly EvaluatedStack[], trigger: string): Promise<void> {
     const { ctx, deps, queue, revision, reporter, stop, abort } = this.#scope;
     const stack = this.#findSettings(name) ?? heals[0]?.stack;
-    if (heals.length === 0 || stack?.drift !== 'heal' || revision.findHold(stack) || stop.aborted) return false;
+    if (heals.length === 0 || stack?.drift !== 'heal' || revision.findHold(stack) || stop.aborted) return;
     const nowMs = deps.clock.nowMs();
     const healTimes = readHealTimes(deps, name);
     const delayMs = isLockedExclusively(deps, name) ? RETRY_MS : nextHealMs(healTimes, nowMs) - nowMs;
     if (delayMs > 0) {
       queue.hintAfter(name, delayMs, 'schedule');
-      return false;
+      return;
     }
     // Failures count too, because the events that they cause would otherwise repeat the heal without a pause.
     deps.state.stack.healTimes.put(name, recentHeals([...healTimes, nowMs], nowMs));
@@ -98,7 +98,6 @@ export class PartialHealer {
         queue.hintAfter(name, RETRY_MS, 'schedule');
       }
     }
-    return true;
   }
 
   /** A commit that changes only settings deploys nothing, so the applied revision may have outdated ones. */

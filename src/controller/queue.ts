@@ -123,6 +123,10 @@ export class Queue {
     return (this.#endedAt.get(key) ?? 0) > mark;
   }
 
+  isQueued(key: string): boolean {
+    return this.#dirty.has(key);
+  }
+
   isBusy(key: string): boolean {
     return this.#processing.has(key) || this.#dirty.has(key);
   }

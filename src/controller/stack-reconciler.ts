@@ -84,6 +84,16 @@ export class StackReconciler {
   }
 
   async reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
+    const { revision, queue } = this.#scope;
+    const { snapshot } = revision;
+    const result = await this.#reconcileSnapshot(name, triggers);
+    // The resync of a commit that arrived meanwhile may have skipped this stack, because it was busy.
+    const isDeclared = revision.snapshot?.fleet.stacks.has(name) || revision.snapshot?.fleet.broken.has(name);
+    if (revision.snapshot !== snapshot && isDeclared && !queue.isQueued(name)) queue.add(name, 'new revision');
+    return result;
+  }
+
+  async #reconcileSnapshot(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
     const { deps, ctx, revision, reporter, stop } = this.#scope;
     const { monitor, resync } = this.#parts;
     const { snapshot } = revision;
@@ -108,7 +118,7 @@ export class StackReconciler {
     }
     if (!evaluation) return DONE;
     // The observation is stale: a backup had quiesced the stack and has restarted it since.
-    if (wasLocked && !isLockedExclusively(deps, name)) return this.reconcile(name, triggers);
+    if (wasLocked && !isLockedExclusively(deps, name)) return this.#reconcileSnapshot(name, triggers);
     if (evaluation.kind === 'refused' && evaluation.stack === null) {
       if (revision.isRequestStack(name)) return reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
       // The stack was removed from git during its reconcile.
@@ -162,9 +172,8 @@ export class StackReconciler {
     const drifted = await ctx.revisions.evaluateAppliedDrift(name, index);
     const healed =
       drifted && !revision.findHold(drifted.stack, run.restoring) ? await this.#reconcileEvaluated(run, drifted) : DONE;
-    const hasHealed = drifted !== null || (await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger));
-    const current = hasHealed && evaluated ? await observeAgain(ctx, evaluated).catch(() => evaluated) : evaluated;
-    const result = reporter.updateStatus(name, current, outcome, commit);
+    if (!drifted) await this.#partialHealer.healAfterFailure(name, evaluated, index, trigger);
+    const result = reporter.updateStatus(name, evaluated, outcome, commit);
     // A delayed heal has its own timer, so that it neither ends the backoff nor waits for it.
     if (healed.kind === 'after') queue.hintAfter(name, healed.ms, 'schedule');
     if (result.kind === 'backoff') this.#blockages.set(name, { evaluated, outcome, commit });

@@ -125,7 +125,7 @@ export class SimEnvironment {
     work.then(end, end);
     while (!ended) {
       await new Promise((resolve) => setImmediate(resolve));
-      if (!ended && !process.getActiveResourcesInfo().some((name) => /^FSReq|Job|Request$/.test(name)))
+      if (!ended && !process.getActiveResourcesInfo().some((name) => /^FSReq|^CloseReq|Job|Request$/.test(name)))
         await this.clock.advance(50);
     }
     return work;

@@ -12,7 +12,8 @@ export const CAUSES = {
   'scaled-up': 'the replica count increased',
   'scaled-down': 'the replica count decreased',
   'service-removed': 'the service is no longer declared',
-  'not-by-compose': 'the container has the label of this project but was not created by Compose',
+  'not-by-compose':
+    'the container has the label of this project but was not created by Compose (only in runs of version 0.1.0)',
   leftover: 'left behind by an interrupted recreate',
   'definition-changed': 'its definition changed',
   'definition-foreign': 'it was created from a different definition',
