@@ -43,8 +43,9 @@ const CADDYFILE = `{
 
 /** The test image has no shared libraries, so a program from the host needs those of the host. */
 function listLibraryMounts(program: string): readonly string[] {
-  const paths = spawnSync('ldd', [program], { encoding: 'utf8' }).stdout.match(/\/\S+/g) ?? [];
-  return paths.map((path) => `${path}:${path}:ro`);
+  // The shell adds the loader, which ldd omits for a program that needs nothing else.
+  const paths = spawnSync('ldd', [program, '/bin/sh'], { encoding: 'utf8' }).stdout.match(/\/\S+(?= \(0x)/g) ?? [];
+  return [...new Set(paths)].map((path) => `${path}:${path}:ro`);
 }
 
 function buildComposeFile(version: number, script: string, caddy: { path: string; port: number }): string {
