@@ -1,6 +1,7 @@
 // Assesses a stack's health from its observed containers, in every reconcile and repeatedly while a deploy settles.
 
 import { isFinished } from '../diff/containers.ts';
+import { isDraining } from '../diff/draining.ts';
 import { findAppliedRole, hasCompleted } from '../diff/one-shots.ts';
 import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
@@ -26,8 +27,8 @@ export interface Health {
 }
 
 /**
- * Leaves out exited containers that are surplus or share their number with a live one. They will be removed and do not
- * affect health.
+ * Leaves out draining containers, and exited ones that are surplus or share their number with a live one. They will be
+ * removed and do not affect health.
  */
 function listRelevantContainers(
   service: DesiredService,
@@ -35,7 +36,7 @@ function listRelevantContainers(
 ): readonly ObservedContainer[] {
   const hasExited = (container: ObservedContainer): boolean =>
     container.state === 'exited' || container.state === 'dead';
-  const all = containers.filter((container) => container.service === service.name);
+  const all = containers.filter((container) => container.service === service.name && !isDraining(container));
   const alive = new Set(all.filter((container) => !hasExited(container)).map((container) => container.number));
   return all
     .filter((container) => !hasExited(container) || !alive.has(container.number))

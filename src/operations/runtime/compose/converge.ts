@@ -35,14 +35,26 @@ export async function converge(run: ConvergeRun): Promise<void> {
   await removeUnusedNetworks(run);
 }
 
-/** Compose waits only for the services of the same call, and those of earlier stages are not among them. */
+/**
+ * Compose waits only for the services of the same call. That leaves out those of earlier stages, and those that an
+ * interrupted deploy has started.
+ */
 async function waitForDependencies(
   run: ConvergeRun,
   changes: readonly Change[],
   started: ReadonlySet<string>,
 ): Promise<void> {
   const rules = changes.flatMap((change) => run.getService(change.service).dependsOn);
-  const awaited = rules.filter((rule) => rule.condition === 'service_healthy' && started.has(rule.service));
+  // A heal does not wait, because one slow dependency would delay all its other repairs.
+  const wasStartedBefore = (name: string): boolean =>
+    run.evaluated.diff.situation !== 'drift' &&
+    !run.changes.some((change) => change.service === name && startsContainer(change)) &&
+    run.containers.some(
+      ({ service, state, health }) => service === name && state === 'running' && health === 'starting',
+    );
+  const awaited = rules.filter(
+    ({ condition, service }) => condition === 'service_healthy' && (started.has(service) || wasStartedBefore(service)),
+  );
   for (const name of new Set(awaited.map((rule) => rule.service))) await waitUntilHealthy(run, name);
 }
 

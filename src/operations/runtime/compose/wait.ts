@@ -63,7 +63,7 @@ export async function waitUntilStable(
       throw new Fault('SERVICE_CRASHED', `a new container of service ${service} was removed`, { data: { service } });
     for (const container of containers) {
       await assertNotFailed(run, container);
-      if (container.state === 'restarting' || (container.detail?.restartCount ?? 0) > 0)
+      if ((container.detail?.restartCount ?? 0) > 0)
         throw await createContainerFault(run, 'SERVICE_CRASHED', container, 'restarted unexpectedly');
     }
     const starting = containers.find((container) => !isReady(container));
@@ -82,6 +82,8 @@ const isReady = ({ state, health }: ObservedContainer): boolean =>
 async function assertNotFailed(run: ConvergeRun, container: ObservedContainer): Promise<void> {
   if (hasExited(container))
     throw await createContainerFault(run, 'SERVICE_CRASHED', container, `exited with code ${container.exitCode}`);
-  if (container.state === 'running' && container.health === 'unhealthy')
+  if (container.state === 'restarting')
+    throw await createContainerFault(run, 'SERVICE_CRASHED', container, 'is in a restart loop');
+  if (container.health === 'unhealthy')
     throw await createContainerFault(run, 'SERVICE_UNHEALTHY', container, 'is unhealthy');
 }

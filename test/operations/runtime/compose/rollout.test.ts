@@ -258,6 +258,22 @@ describe('a migration', () => {
     expect(await sim.apply()).toBeNull();
   });
 
+  it('waits for a dependency that an interrupted deploy has started', async () => {
+    await deploy(services(1), { 'stacks/shop/conf/a': 'old' });
+    push(services(2));
+    sim.world.crashAt(1, 'during', 'mutating');
+    await sim.apply().catch(() => {});
+    sim.crash();
+    sim.world.engine.start(sim.world.container('shop-db-1'));
+    const healthAtStart: string[] = [];
+    sim.world.engine.listeners.add(({ action, service }) => {
+      if (action === 'start' && service === 'migrate') healthAtStart.push(sim.world.container('shop-db-1').health);
+    });
+    expect(sim.world.container('shop-db-1').health).toBe('starting');
+    expect(await apply()).toBeUndefined();
+    expect(healthAtStart).toEqual(['healthy']);
+  });
+
   it('that still runs after a crash is awaited, and not started again', async () => {
     await deploy(services(1), { 'stacks/shop/conf/a': 'old' });
     push(services(2, 'sleep 60; exit 4'));
