@@ -25,10 +25,6 @@ export const identifyContainer = (container: ObservedContainer) => ({
   name: container.name,
 });
 
-/** Whether the service has `post_start` or `pre_stop` hooks, which run only if Compose starts or stops it. */
-export const hasComposeHooks = (service: DesiredService): boolean =>
-  Object.keys(service.fields).some((path) => /^(post_start|pre_stop)\./.test(path));
-
 export function getContainerName(desired: Desired, service: DesiredService, number: number): string {
   return service.containerName ?? `${desired.project}-${service.name}-${number}`;
 }
