@@ -49,7 +49,11 @@ export class Resolver {
     { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
   ): Promise<Resolved> {
     assertLocalCompose(stack);
-    this.#composeVersion ||= await this.#deps.engine.composeVersion(signal);
+    if (this.#composeVersion === '') {
+      // An unreachable or unsupported engine is reported before any stack is resolved for it.
+      await this.#deps.engine.info();
+      this.#composeVersion = await this.#deps.engine.composeVersion(signal);
+    }
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
     const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {

@@ -21,15 +21,20 @@ export interface ComposeQueries {
 const DIALECT_PROBE = 'services: { probe: { image: probe, volumes: ["/probe:/probe"] } }';
 
 export function createComposeIdentifier(queries: ComposeQueries): (signal?: AbortSignal) => Promise<InstalledCompose> {
-  let cached: { readonly fingerprint: string; readonly compose: InstalledCompose } | null = null;
+  let cached: { readonly fingerprint: string; readonly compose: Promise<InstalledCompose> } | null = null;
   return async (signal) => {
     const { program, prefixArgs } = await queries.getProgram();
     // The plugin's file is unknown if the Docker CLI starts it. Compose is then asked each time.
     const file = prefixArgs.length === 0 ? await stat(program).catch(() => null) : null;
     const fingerprint = file && JSON.stringify([program, file.dev, file.ino, file.size, file.ctimeMs]);
     if (cached && cached.fingerprint === fingerprint) return cached.compose;
-    const compose = await identify(queries, file?.size ?? 0, signal);
-    cached = fingerprint === null ? null : { fingerprint, compose };
+    if (!file || !fingerprint) return identify(queries, 0, signal);
+    // Concurrent callers share the result, so none of them may cancel it. The queries have their own deadline.
+    const compose = identify(queries, file.size);
+    cached = { fingerprint, compose };
+    compose.catch(() => {
+      cached = null;
+    });
     return compose;
   };
 }

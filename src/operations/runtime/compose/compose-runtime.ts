@@ -9,6 +9,7 @@ import { assessHealth } from '../../../core/status/health.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { withReplicaCounts } from '../../resolve/replica-counts.ts';
+import { recordDroppedLimits } from '../created-records.ts';
 import type { EngineObserver } from '../engine-observer.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
@@ -32,8 +33,13 @@ export class ComposeRuntime implements StackRuntime {
     };
   }
 
-  apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
-    return converge(new ConvergeRun(this.#deps, this.#observer, stack, ctx));
+  async apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    await converge(new ConvergeRun(this.#deps, this.#observer, stack, ctx));
+    const { changes } = stack.diff;
+    if (!changes.some(({ repair }) => repair === 'update')) return;
+    const { desired } = stack.resolved;
+    const containers = listProjectContainers(await this.#observer.observe([desired.project]), desired.project);
+    recordDroppedLimits(this.#deps.state, desired, changes, containers);
   }
 
   async *scale(
