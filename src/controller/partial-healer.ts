@@ -50,11 +50,12 @@ export class PartialHealer {
     };
   }
 
-  /** Heals the services that are not in their grace period. */
-  healAround(evaluated: EvaluatedStack, grace: Grace, trigger: string): Promise<void> {
+  /** Heals the services that are neither `excluded` nor in their grace period. */
+  healAround(evaluated: EvaluatedStack, excluded: readonly string[], trigger: string): Promise<void> {
     const { ctx, deps } = this.#scope;
     const attempt = deps.store.attempt(evaluated.name);
-    const heal = planPartialHeal(ctx, { ...evaluated, attempt }, grace.services);
+    const stopped = this.trackStops(evaluated)?.services ?? [];
+    const heal = planPartialHeal(ctx, { ...evaluated, attempt }, new Set([...excluded, ...stopped]));
     return this.#apply(evaluated.name, heal.diff.changes.length > 0 ? [heal] : [], trigger);
   }
 

@@ -57,6 +57,9 @@ interface Blockage {
 
 const DONE: ReconcileResult = { kind: 'done' };
 
+const isAtAppliedState = ({ applied, resolved, diff }: EvaluatedStack): boolean =>
+  resolved.desired.digest === applied?.desired.digest && diff.situation !== 'update';
+
 export class StackReconciler {
   readonly #scope: ControllerScope;
   readonly #parts: StackReconcilerParts;
@@ -142,8 +145,7 @@ export class StackReconciler {
     if (stack && revision.findHold(stack, run.restoring)) return DONE;
     const blockage = this.#blockages.get(run.name);
     const applied = deps.store.applied(run.name);
-    // If a heal is what failed, healing now would be the retry.
-    if (!blockage || !applied || deps.store.attempt(run.name)?.digest === applied.desired.digest) return DONE;
+    if (!blockage || !applied) return DONE;
     let index: ObservedIndex;
     try {
       index = await ctx.observer.observe([run.name]);
@@ -152,9 +154,12 @@ export class StackReconciler {
       return DONE;
     }
     const evaluated = blockage.evaluated && (await ctx.evaluator.reevaluate(blockage.evaluated, index));
-    // Another process may have deployed the revision since, which makes the failure obsolete.
-    if (evaluated?.resolved.desired.digest === applied.desired.digest && !evaluated.attempt) {
-      if (blockage.evaluated?.applied?.atMs !== applied.atMs) this.#scope.queue.add(run.name, run.trigger);
+    if (evaluated && blockage.evaluated && isAtAppliedState(evaluated)) {
+      // A heal is what failed, so the services that it did not repair wait for its retry.
+      const unrepaired = blockage.evaluated.diff.changes.map(({ service }) => service);
+      if (evaluated.attempt) await this.#partialHealer.healAround(evaluated, unrepaired, run.trigger);
+      // Another process has deployed the stack since, which makes the failure obsolete.
+      else if (blockage.evaluated.applied?.atMs !== applied.atMs) this.#scope.queue.add(run.name, run.trigger);
       return DONE;
     }
     return this.#reportBlocked({ ...run, commit: blockage.commit }, index, evaluated, blockage.outcome);
@@ -198,7 +203,7 @@ export class StackReconciler {
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
     // An interrupted heal may itself have stopped the containers.
     if (decision.kind === 'heal' && grace && evaluated.attempt?.lastFault !== null) {
-      await this.#partialHealer.healAround(evaluated, grace, run.trigger);
+      await this.#partialHealer.healAround(evaluated, [], run.trigger);
       const { changes } = facts;
       return reporter.updateStatus(name, evaluated, {
         kind: 'drift-found',
@@ -273,6 +278,8 @@ export class StackReconciler {
     else if (healApplied && current) return this.#reportBlocked(run, current.index, current, outcome);
     if (healTimes) deps.state.stack.healTimes.put(name, healTimes);
     const result = reporter.updateStatus(name, current, outcome, run.commit);
+    if (result.kind === 'backoff' && current)
+      this.#blockages.set(name, { evaluated: current, outcome, commit: run.commit });
     if (fault === null)
       for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)
         if (listDeclaredDependencies(stack).includes(name)) queue.add(dependent, `provider ${name} is ready`);

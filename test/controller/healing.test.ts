@@ -211,6 +211,18 @@ describe('a newer commit in backoff', () => {
   });
 });
 
+it('heals a crash while the heal of another service is in backoff', async () => {
+  const countFailedHeals = () => sim.deps.store.runs({ stack: 'shop', outcome: 'failed' }).length;
+  await deployed();
+  sim.world.setBehaviour('shop/app', { kind: 'refuse', message: 'cannot start' });
+  sim.world.crash('shop-app-1');
+  await until(() => countFailedHeals() === 6);
+  const appStarts = countStarts('app');
+  sim.world.crash('shop-db-1');
+  await until(() => isRunning('db'));
+  expect([countFailedHeals(), countStarts('app')]).toEqual([6, appStarts]);
+});
+
 describe('a failing migration', () => {
   async function stalled(change: Shop = {}): Promise<void> {
     await deployed();
