@@ -1,0 +1,36 @@
+// Runs the seeded simulation. docs/testing.md describes WINDLASS_SEEDS.
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { Simulation } from './simulation.ts';
+
+const QUICK_SEEDS = '1-8';
+const HISTORY_LINES = 300;
+
+function parseSeeds(text: string): readonly number[] {
+  const [, first, last = first] = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(text) ?? [];
+  const length = Number(last) - Number(first) + 1;
+  if (!(length > 0)) throw new Error(`WINDLASS_SEEDS takes a seed such as 7 or a range such as 1-1000, not ${text}`);
+  return Array.from({ length }, (_, index) => Number(first) + index);
+}
+
+const seeds = parseSeeds(process.env['WINDLASS_SEEDS'] || QUICK_SEEDS);
+
+beforeAll(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
+afterAll(() => void vi.useRealTimers());
+
+it.each(seeds)(
+  'seed %i loses no data, is Ready only while running, and converges',
+  { timeout: 120_000 },
+  async (seed) => {
+    const simulation = new Simulation(seed);
+    const failure = await simulation.run().catch((error: unknown) => error);
+    if (seeds.length === 1) console.log(simulation.history.slice(0, HISTORY_LINES).join('\n'));
+    expect(failure, `WINDLASS_SEEDS=${seed} prints the history`).toBeUndefined();
+  },
+);
+
+it('gives a seed the same history every time', { timeout: 120_000 }, async () => {
+  const [first, second] = [new Simulation(seeds[0]!), new Simulation(seeds[0]!)];
+  for (const simulation of [first, second]) await simulation.run().catch(() => {});
+  expect(first.history.length).toBeGreaterThan(10);
+  expect(second.history).toEqual(first.history);
+});
