@@ -4,6 +4,7 @@ import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { WAITING_REASON } from '../operations/requests/request-status.ts';
 import { isLocked } from '../state/leases.ts';
 import { FLEET } from './fleet-status.ts';
 import type { ControllerScope } from './scope.ts';
@@ -31,7 +32,7 @@ export async function listPassProblems(scope: ControllerScope, startedAtMs: numb
   for (const stack of new Set([...fleet.stacks.keys(), ...fleet.broken.keys(), ...revision.listRequestStacks()])) {
     const problem = findStackProblem(scope, stack, startedAtMs);
     if (problem) problems.push(problem);
-    problems.push(...(await listBackupProblems(scope, stack)));
+    problems.push(...(await listScheduleProblems(scope, stack)));
   }
   for (const { stack } of planPrune(fleet, listInventory(deps), deps.settings.pruneLimit).removable) {
     const problem = findStackProblem(scope, stack, startedAtMs);
@@ -55,6 +56,9 @@ function* listFleetProblems(scope: ControllerScope): Generator<PassProblem> {
         reason: 'InvalidSpec',
         message: place ? `${place.file}: ${summary}` : summary,
       };
+  for (const { id, state, reason, detail } of scope.deps.trust?.ledger?.snapshots() ?? [])
+    if (state === 'scheduled' && reason === WAITING_REASON)
+      yield { stack: '', kind: 'pending', reason: 'Request', message: `${id} waits: ${detail}` };
   for (const { name, failing } of listReplicaStatuses(scope.deps))
     if (failing)
       yield { stack: '', kind: 'failed', reason: 'ReplicationFailed', message: `replica ${name}: ${failing.message}` };
@@ -81,8 +85,8 @@ function findStackProblem(scope: ControllerScope, stack: string, startedAtMs: nu
 }
 
 /** A failure of an earlier pass still counts while its retry is delayed. */
-async function listBackupProblems({ deps, ctx, revision }: ControllerScope, stack: string): Promise<PassProblem[]> {
-  const { backupSchedules, backupFailures, drillSchedules, lastDrills } = deps.state.stack;
+async function listScheduleProblems({ deps, ctx, revision }: ControllerScope, stack: string): Promise<PassProblem[]> {
+  const { backupSchedules, backupFailures, drillSchedules, lastDrills, imageChecks } = deps.state.stack;
   const problems: PassProblem[] = [];
   const failure = backupSchedules.get(stack) && backupFailures.get(stack);
   if (failure) problems.push({ stack, kind: 'failed', reason: 'BackupFailed', message: failure.message });
@@ -91,6 +95,9 @@ async function listBackupProblems({ deps, ctx, revision }: ControllerScope, stac
   const drill = (drillSchedules.get(stack)?.failures ?? 0) > 0 ? lastDrills.get(stack) : null;
   if (drill?.outcome === 'failed')
     problems.push({ stack, kind: 'failed', reason: 'DrillFailed', message: drill.message });
+  const images = imageChecks.get(stack)?.failing ?? [];
+  if (images.length > 0)
+    problems.push({ stack, kind: 'failed', reason: 'ImageCheckFailed', message: `cannot check ${images.join(', ')}` });
   return problems;
 }
 

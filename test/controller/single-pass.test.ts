@@ -22,6 +22,7 @@ function setUp(files: Readonly<Record<string, string>> = {}) {
   sim.source.push({ 'stacks/shop/compose.yaml': web(), ...files });
   const never = new AbortController().signal;
   async function runPass(stop = never) {
+    await sim.clock.advance(1);
     sim.crash();
     archives.open();
     const call = { signal: never, stop, trigger: 'test', note: () => {}, onItem: () => {} };

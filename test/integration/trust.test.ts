@@ -152,6 +152,26 @@ const image = (): string => docker('ps', '-a', '--filter', `name=^/${PROJECT}-we
 const volumeExists = (): boolean => docker('volume', 'ls', '-q').split('\n').includes(VOLUME);
 
 describe('the purge workflow', () => {
+  it('runs in single passes, and is pending while a container uses the volume', async () => {
+    const workflow = open();
+    const { people } = workflow;
+    const runPass = async (): Promise<number> => (await workflow.windlass('run', '--once', '--settle', '1s')).code;
+    await workflow.begin();
+    expect([await runPass(), volumeExists()]).toEqual([0, true]);
+    const user = docker('create', '--network', 'none', '-v', `${VOLUME}:/data`, 'windlass-test/busybox:1', 'true');
+    try {
+      people.git('rm', '-q', '-r', `stacks/${PROJECT}`);
+      people.git('commit', '-q', '--no-gpg-sign', '-m', 'Retire the shop');
+      await people.runAs('anna', 'request', 'purge', PROJECT, '--volumes', 'all', '--reason', 'retired', '--id', 'one');
+      for (const admin of ['bert', 'cleo'] as const) await people.runAs(admin, 'approve', 'one');
+      workflow.push();
+      expect([await runPass(), image(), volumeExists()]).toEqual([2, '', true]);
+    } finally {
+      docker('rm', user);
+    }
+    expect([await runPass(), volumeExists()]).toEqual([0, false]);
+  });
+
   it.each(['a local path', 'http on loopback'])(
     'over %s: runs exactly once after two approvals and a merge',
     async (transport) => {

@@ -10,7 +10,7 @@ import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
 
 /** The stored reason of a request that is authorised but blocked. */
-const WAITING_REASON = 'waits';
+export const WAITING_REASON = 'waits';
 
 /** Receives a redacted log line as soon as the change happens. */
 export type RequestLog = (line: string, level?: LogEntry['level']) => void;

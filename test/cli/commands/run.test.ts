@@ -1,4 +1,4 @@
-// Tests the log output of `windlass run`.
+// Tests the flags and the log output of `windlass run`.
 import { expect, it, onTestFinished } from 'vitest';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { windlass } from '../fake-terminal.ts';
@@ -57,4 +57,16 @@ it('logs a fatal error as JSON with its code and without colour', async () => {
   expect(parseLines(err)).toMatchObject([
     { level: 'error', code: 'USAGE', msg: expect.stringMatching(/^error\[USAGE\]/) },
   ]);
+});
+
+it.each(['--poll', '--interval'])('refuses %s with --once', async (flag) => {
+  expect((await windlass(null, ['run', '--once', flag, '5s'])).code).toBe(3);
+});
+
+it('exits from --once with the code of the pass, and ends the log with its problems', async () => {
+  const sim = new SimEnvironment();
+  onTestFinished(() => sim.dispose());
+  sim.source.push({ 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: unknown\n' });
+  const { code, err } = await windlass(sim, ['run', '--once', '--log-format', 'json']);
+  expect([code, parseLines(err).at(-1)]).toMatchObject([1, { level: 'error', stack: 'shop', reason: 'InvalidSpec' }]);
 });
