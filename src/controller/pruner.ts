@@ -2,6 +2,7 @@
 import type { Applied } from '../core/state/applied.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -47,7 +48,9 @@ export class Pruner {
     if (!handover) return false;
     const ready = deps.store.conditions(handover.successor).find(({ type }) => type === 'Ready');
     const message = `kept until stack ${handover.successor}, which takes over its ${handover.resource}, can be deployed; run \`windlass prune ${applied.stack}\` to remove it now`;
-    if (ready?.status === 'False') reporter.updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
+    // The successor's status may not be stored yet, but one that lacks its data is known to be blocked.
+    if (ready?.status === 'False' || handover.resource === DATA_HANDOVER)
+      reporter.updateStatus(applied.stack, null, { kind: 'prune-guarded', message });
     return true;
   }
 

@@ -57,7 +57,7 @@ describe('a change that crosses stacks', () => {
 
   it('follows a rename once the generated secret is copied', async () => {
     const declare = (name: string) => ({
-      [`stacks/${name}/compose.yaml`]: `services:\n  db: { ${BASE}, environment: [PASSWORD] }\n`,
+      [`stacks/${name}/compose.yaml`]: `services:\n  db: { ${BASE}, environment: { PASSWORD: "\${PASSWORD}" } }\n`,
       [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nvars: { PASSWORD: "@secret!" }\n',
     });
     await converge(declare(OLD));

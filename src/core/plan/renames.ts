@@ -18,20 +18,23 @@ export function findSuccessorService(before: DesiredService, desired: Desired): 
   return desired.services.filter((after) => likeness(after) >= 2).sort((a, b) => likeness(b) - likeness(a))[0];
 }
 
-/** Returns 0 for unrelated stacks. A commit may also edit the stack, so a majority of similar services is enough. */
+/** Returns 0 for unrelated stacks. A commit may also edit the stack, so half of the services are enough. */
 function scoreStacks(before: Desired, after: Desired): number {
-  let similar = 0;
+  let continued = 0;
+  let sameImage = 0;
   let equalFields = 0;
   for (const service of before.services) {
     const successor = findSuccessorService(service, after);
     if (successor) {
-      similar += 1;
+      continued++;
       const fields = Object.entries(service.fields);
       equalFields += fields.filter(([path, value]) => successor.fields[path] === value).length / (fields.length || 1);
-    } else if (after.services.some((other) => hasSameImage(service, other))) similar += 0.5;
+    } else if (after.services.some((other) => hasSameImage(service, other))) sameImage++;
   }
   const isSameFolder = getFolder(before) === getFolder(after);
-  if (!isSameFolder && similar * 2 <= Math.min(before.services.length, after.services.length)) return 0;
+  const similar = continued + sameImage / 2;
+  const half = Math.min(before.services.length, after.services.length) / 2;
+  if (!isSameFolder && (continued > 0 ? similar < half : similar <= half)) return 0;
   const sharesVolume = before.volumes.some(({ name }) => after.volumes.some((volume) => volume.name === name));
   const size = Math.max(1, before.services.length, after.services.length);
   return (similar + equalFields) / size + 2 * (Number(isSameFolder) + Number(sharesVolume));

@@ -8,6 +8,9 @@ import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from './ev
 import { findHandovers, type Handover } from './handover.ts';
 import { listKeptStacks } from './renamed-stacks.ts';
 
+/** The `resource` of a handover whose successor is blocked. */
+export const DATA_HANDOVER = 'data';
+
 /** Lists each stack of `outgoing` that waits for a successor, whether or not that one can be deployed. */
 export async function findAllHandovers(
   ctx: OperationContext,
@@ -36,7 +39,7 @@ export async function findBlockedRenames(
       evaluations.find(
         (evaluation) => evaluation.kind === 'refused' && listKeptStacks(evaluation.fault).includes(predecessor.stack),
       )?.name ?? (await findPossibleSuccessor(ctx, predecessor, unreadable, index));
-    if (successor !== undefined) blocked.push({ predecessor, resource: 'data', successor });
+    if (successor !== undefined) blocked.push({ predecessor, resource: DATA_HANDOVER, successor });
   }
   return blocked;
 }

@@ -39,6 +39,13 @@ describe('a renamed stack with a volume', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
+  it('is recognised when the commit replaces the other one of two services', async () => {
+    const withApp = (image: string) => withVolume().replace('\n', `\n  app: { image: ${image} }\n`);
+    const { sim, planStack } = await deployFleet({ 'old/compose.yaml': withApp('windlass-test/web:1') });
+    sim.source.push(moved(withApp('windlass-test/other:1')));
+    expect(await planStack('new')).toMatchObject({ code: 'STACK_RENAMED' });
+  });
+
   it('keeps its volume under the old name', async () => {
     const { sim, converge, listRunning } = await deployFleet({ 'old/compose.yaml': withVolume() });
     sim.source.push({ ...moved(withVolume()), 'new/stack.yaml': `${STACK}name: old\n` });
@@ -74,6 +81,7 @@ describe('a renamed stack with a volume', () => {
     fleet.sim.source.push({ 'new/compose.yaml': withVolume() });
     await fleet.until(() => fleet.getReady('new')?.reason === 'Conflict');
     expect(fleet.listRunning('old', 'new')).toEqual(['old']);
+    expect(fleet.getReady('old')?.reason).toBe('PruneGuarded');
     fleet.sim.source.push({ 'new/compose.yaml': withVolume('{ name: old_data }') });
     await fleet.until(() => fleet.getReady('new')?.status === 'True');
     expect(fleet.listRunning('old', 'new')).toEqual(['new']);
