@@ -3,7 +3,7 @@ import type { StackDiff } from '../diff/change.ts';
 import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
 import { Fault } from '../fault.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
-import { formatImage, type ImagePin, type ImagePins } from '../state/image-pin.ts';
+import { formatImage, type ImagePin, type ImagePins, type ImageSelection } from '../state/image-pin.ts';
 import { LABELS } from '../state/labels.ts';
 import { findBuilder, findPinnedImage } from './pins.ts';
 
@@ -11,6 +11,22 @@ export interface RequiredImages {
   /** The platform to pull for, by image. */
   readonly pull: ReadonlyMap<string, string | undefined>;
   readonly build: readonly DesiredService[];
+}
+
+const getsNewContainer = ({ changes }: StackDiff, name: string): boolean =>
+  changes.some(({ service, repair }) => service === name && (repair === 'create' || repair === 'recreate'));
+
+/**
+ * The containerd store deletes an image when a build takes its tag, even while containers run it. A service that needs
+ * a new container must then be built again. Returns null if there is no such service.
+ */
+export function unpinLostBuilds(images: ImageSelection, diff: StackDiff, index: ObservedIndex): ImageSelection | null {
+  const isLost = ([service, pin]: readonly [string, ImagePin]): boolean =>
+    pin.build !== undefined && !findPinnedImage(index, pin) && getsNewContainer(diff, service);
+  if (!Object.entries(images.pins).some(isLost)) return null;
+  const omitLost = (pins: ImagePins): ImagePins =>
+    Object.fromEntries(Object.entries(pins).filter((pin) => !isLost(pin)));
+  return { ...images, pins: omitLost(images.pins), updates: omitLost(images.updates) };
 }
 
 /** `pulled` holds what this deploy has pulled already, so that `pull_policy: always` pulls only once. */
@@ -33,10 +49,7 @@ export function listRequiredImages(
       pull.set(image, service.fields['platform']);
   };
   for (const service of desired.services) {
-    const isCreated = diff.changes.some(
-      (change) => change.service === service.name && (change.repair === 'create' || change.repair === 'recreate'),
-    );
-    if (!isCreated) continue;
+    if (!getsNewContainer(diff, service.name)) continue;
     const pin = pins[service.name];
     if (!pin) requireImage(service, service.image, service.build ? service : findBuilder(desired, service.image));
     else if (!findPinnedImage(index, pin)) pull.set(requireDigest(service, pin), service.fields['platform']);

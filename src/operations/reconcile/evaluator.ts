@@ -4,6 +4,7 @@ import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import {
   inferDependencies,
@@ -229,6 +230,9 @@ export class StackEvaluator {
       edited: await this.listEditedFiles({ stack, snapshot, resolved }),
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };
+    const comparison = this.#node.runtime(stack.runtime).compare(input);
+    const rebuilding = unpinLostBuilds(images, comparison.diff, index);
+    if (rebuilding) return this.#compare(stack, snapshot, resolved, rebuilding, index);
     return {
       kind: 'evaluated',
       name: stack.name,
@@ -237,7 +241,7 @@ export class StackEvaluator {
       resolved: pinResolved(resolved, images.pins, () => this.#node.observer.observe('known')),
       images,
       index,
-      ...this.#node.runtime(stack.runtime).compare(input),
+      ...comparison,
       applied,
       attempt,
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),

@@ -66,6 +66,17 @@ it('rolls back to the previous build without moving the tag back', async () => {
   expect((await createPlan(world.ctx)).work).toEqual([]);
 });
 
+it('builds again only when a new container needs an image that the engine deleted under a running one', async () => {
+  const { engine } = world.sim.world;
+  const first = await build(1, ', scale: 2');
+  world.sim.world.moveTag('shop-web', 'another revision');
+  engine.images.delete(first);
+  expect((await createPlan(world.ctx)).work).toEqual([]);
+  world.sim.world.remove('shop-web-2');
+  await apply();
+  expect(world.sim.world.containersOf('shop').map(({ spec }) => spec.imageId)).toEqual([first, first]);
+});
+
 it('builds a pruned image again to heal its service', async () => {
   const { engine } = world.sim.world;
   const first = await build(1);
