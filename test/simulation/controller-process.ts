@@ -9,7 +9,6 @@ import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { CrashError } from '../sim/docker/world.ts';
 import type { SimEnvironment } from '../sim/sim-environment.ts';
-import type { Scheduler } from './scheduler.ts';
 
 export const INTERVAL_MS = 60_000;
 const POLL_MS = 5_000;
@@ -20,7 +19,6 @@ type Method = (...args: unknown[]) => unknown;
 
 export interface ProcessOptions {
   readonly sim: SimEnvironment;
-  readonly scheduler: Scheduler;
   readonly owner: string;
   /** Takes the writes of killed processes, because a synchronous call cannot be made to wait forever. */
   readonly discardedStore: StateStore;
@@ -60,8 +58,6 @@ export class ControllerProcess {
         clock: this.#wrapClock(deps.clock),
         engine: this.#wrapEngine(deps.engine),
         files: this.#wrapFiles(deps.files),
-        hostFiles: this.#wrapDiskPort(deps.hostFiles),
-        plaintextFiles: this.#wrapDiskPort(deps.plaintextFiles),
         settings: { ...deps.settings, pruneLimit: 1, owner, hasEnded: (other) => other !== owner },
       },
       pollMs: POLL_MS,
@@ -142,28 +138,7 @@ export class ControllerProcess {
     }
   }
 
-  #callDisk<T>(name: string, call: () => Promise<T>): Promise<T> {
-    const { scheduler } = this.#options;
-    return this.#call(`files.${name}`, () => scheduler.enqueue(async () => (this.isAlive ? call() : (null as T))));
-  }
-
-  #wrapDiskPort<Port extends object>(port: Port): Port {
-    return intercept(port, (name, call, args) =>
-      name === 'walk'
-        ? this.#walk(call(...args) as AsyncIterable<unknown>)
-        : this.#callDisk(name, async () => call(...args)),
-    );
-  }
-
-  async *#walk(entries: AsyncIterable<unknown>): AsyncGenerator<unknown> {
-    yield* await this.#callDisk('walk', () => Array.fromAsync(entries));
-  }
-
   #wrapFiles(files: Files): Files {
-    return intercept(this.#wrapDiskPort(files), async (name, call, args) => {
-      if (name !== 'scratch') return call(...args);
-      const { directory, dispose } = await (call as Files['scratch'])();
-      return { directory, dispose: () => this.#callDisk('dispose', dispose) };
-    });
+    return intercept(files, (name, call, args) => this.#call(`files.${name}`, async () => call(...args)));
   }
 }

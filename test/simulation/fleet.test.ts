@@ -2,6 +2,8 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Simulation } from './simulation.ts';
 
+vi.mock('node:fs/promises', () => import('./blocking-fs.ts'));
+
 const QUICK_SEEDS = '1-8';
 const HISTORY_LINES = 300;
 

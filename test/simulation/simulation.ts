@@ -1,5 +1,7 @@
 // One seed of the simulation: random disturbances under a real controller, then a quiet time in which it must converge.
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { vi } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { formatLogEntry } from '../../src/core/status/log-entry.ts';
 import type { StateStore } from '../../src/ports/store.ts';
@@ -8,7 +10,6 @@ import { SimulatedClock } from '../sim/simulated-clock.ts';
 import { ControllerProcess, INTERVAL_MS } from './controller-process.ts';
 import { APP_LABEL, type App, DEFECTS, getImages, renderApp } from './fleet-model.ts';
 import { findDifference, findFalseReady, listRunningDatabases, Violation, WrittenData } from './invariants.ts';
-import { Scheduler } from './scheduler.ts';
 
 const STEPS = 14;
 const MAX_APPS = 3;
@@ -25,7 +26,6 @@ export class Simulation {
   /** The disturbances and the controller's log, with their times. */
   readonly history: string[] = [];
   readonly #sim: SimEnvironment;
-  readonly #scheduler: Scheduler;
   readonly #data: WrittenData;
   /** Separate from the controller's random numbers, so that a change to the product keeps most of a seed's story. */
   readonly #dice: SimulatedClock;
@@ -46,7 +46,6 @@ export class Simulation {
 
   constructor(seed: number) {
     this.#sim = new SimEnvironment(seed);
-    this.#scheduler = new Scheduler(this.#sim.clock);
     this.#data = new WrittenData(this.#sim);
     this.#dice = new SimulatedClock({ seed: ~seed });
     this.#discardedStore = openStore({ directory: join(this.#sim.dir, 'discarded') });
@@ -75,7 +74,7 @@ export class Simulation {
       this.#data.assertKept();
     } finally {
       this.#process?.kill('at the end');
-      await this.#scheduler.advance(0, () => {});
+      await setImmediate();
       this.#discardedStore.close();
       this.#sim.dispose();
     }
@@ -111,7 +110,16 @@ export class Simulation {
   }
 
   async #advance(ms: number): Promise<void> {
-    await this.#scheduler.advance(ms, () => this.#checkReady());
+    const { clock } = this.#sim;
+    const untilMs = clock.nowMs() + ms;
+    do {
+      // Nothing waits for real I/O, so after one turn of the event loop all work is waiting for the clock.
+      await setImmediate();
+      const nextMs = clock.nextWakeMs() ?? untilMs;
+      if (nextMs > clock.nowMs()) this.#checkReady();
+      // Stack leases are renewed by setInterval, which the test replaces.
+      vi.advanceTimersByTime(Math.max(0, Math.min(nextMs, untilMs) - clock.nowMs()));
+    } while (clock.wakeNext(untilMs));
     this.#checkData();
     if (this.#violation) throw this.#violation;
   }
@@ -281,7 +289,6 @@ export class Simulation {
     this.#note('the controller starts');
     this.#process = new ControllerProcess({
       sim: this.#sim,
-      scheduler: this.#scheduler,
       owner: `controller-${this.history.length}`,
       discardedStore: this.#discardedStore,
       log: (entry) => this.#note(`  ${formatLogEntry(entry).replaceAll(this.#sim.dir, 'STATE')}`),
