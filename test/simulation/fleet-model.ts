@@ -27,7 +27,7 @@ export const listServers = (app: App): readonly string[] => [
   ...Array.from({ length: app.replicas }, () => `web@${app.version}`),
 ];
 
-/** Each application has its own images. Otherwise a removal and an addition would look like a rename. */
+/** Each application has its own images and mount target, or a removal and an addition would look like a rename. */
 export const getImages = (id: number) => ({
   database: `example/db${id}:1`,
   even: `example/web${id}:1`,
@@ -48,7 +48,7 @@ export function renderApp(app: App): Record<string, string> {
         labels: labelVersion(app.databaseVersion),
         restart: 'unless-stopped',
         healthcheck,
-        volumes: [app.storage === 'folder' ? './data:/data' : 'data:/data'],
+        volumes: [`${app.storage === 'folder' ? './data' : 'data'}:/var/lib/db${app.id}`],
       },
       ...(hasMigration && {
         migrate: {
