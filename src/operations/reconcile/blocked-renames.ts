@@ -3,6 +3,7 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { listServiceMounts } from '../../core/state/desired-mounts.ts';
 import type { OperationContext } from '../context.ts';
 import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
 import { findHandovers, type Handover } from './handover.ts';
@@ -47,12 +48,16 @@ export async function findBlockedRenames(
 /** An invalid stack cannot be compared. It may be a rename unless git once declared it next to the removed stack. */
 async function findPossibleSuccessor(
   { deps, reader }: OperationContext,
-  { stack, project, revision }: Applied,
+  { stack, project, revision, desired }: Applied,
   unreadable: readonly string[],
   index: ObservedIndex,
 ): Promise<string | undefined> {
-  if (unreadable.length === 0 || listProjectContainers(index, project).every(({ mounts }) => mounts.length === 0))
-    return undefined;
+  if (unreadable.length === 0) return undefined;
+  // The data outlives a removed container, and only a container shows the volumes that its image declares.
+  const hasMounts =
+    desired.services.some((service) => listServiceMounts(service).length > 0) ||
+    listProjectContainers(index, project).some(({ mounts }) => mounts.length > 0);
+  if (!hasMounts) return undefined;
   let candidates = unreadable;
   const lastSeen = deps.store.conditions(stack).find(({ type }) => type === 'Ready')?.revision;
   for (const commit of new Set([lastSeen || revision, revision])) {

@@ -87,6 +87,14 @@ describe('a renamed stack with a volume', () => {
     expect(fleet.listRunning('old', 'new')).toEqual(['new']);
   });
 
+  it('is not pruned while the new stack is invalid, even without its containers', async () => {
+    const { sim, run } = await deployFleet({ 'old/compose.yaml': withVolume() });
+    for (const { id } of sim.world.containersOf('old')) sim.world.remove(id);
+    sim.source.push(moved(INVALID));
+    await run('apply --yes');
+    expect(sim.deps.store.applied('old')).not.toBeNull();
+  });
+
   it('is not handed over to one half of a split while the other half lacks its data', async () => {
     const web = '  web: { image: windlass-test/web:1 }\n';
     const { sim, run, listRunning } = await deployFleet({ 'old/compose.yaml': withVolume().replace('\n', `\n${web}`) });
