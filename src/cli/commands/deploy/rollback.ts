@@ -30,6 +30,7 @@ export const command: Command = {
     if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
       throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
     const app = await openApp('state');
+    let replacesImages = false;
     const { result, details } = await app.deployments.rollback(
       { stack, to: target },
       {
@@ -39,6 +40,7 @@ export const command: Command = {
           requireConfirmation({ io, flags, stop }, `Roll back ${stack}?`, 'review the preview above, then pass --yes'),
         onPreview({ from, isUndeployed, snapshot, evaluation, hooks }) {
           const { commit, subject } = snapshot.revision;
+          replacesImages = evaluation.kind === 'evaluated' && Object.keys(evaluation.images.updates).length > 0;
           const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
           io.log(
             `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
@@ -56,7 +58,8 @@ export const command: Command = {
     );
     if (json) io.json(result);
     const commit = result.to;
-    const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\``;
+    const imageHint = replacesImages ? '; the images that it left are skipped until that resume' : '';
+    const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\`${imageHint}`;
     if (details === null) {
       io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
       return EXIT.done;
