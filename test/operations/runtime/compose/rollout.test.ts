@@ -2,6 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
+import { unquiesceStack } from '../../../../src/operations/backup/quiesce.ts';
+import { runLifecycleAction } from '../../../../src/operations/lifecycle/start-stop.ts';
 import type { EvaluatedStack } from '../../../../src/operations/reconcile/evaluated-stack.ts';
 import { windlass } from '../../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../../sim/sim-environment.ts';
@@ -287,6 +289,18 @@ describe('a migration', () => {
 });
 
 describe('a service with `pre_start` hooks', () => {
+  it('is not started without them after an interrupted restart', async () => {
+    await deploy({ web: web(1, null, { pre_start: [{ command: ['true'] }] }) });
+    const { signal } = new AbortController();
+    sim.world.crashAt(2, 'before', 'mutating');
+    await sim.run(runLifecycleAction(sim.ctx, 'shop', 'restart', signal)).catch(() => {});
+    sim.crash();
+    await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
+    expect(describeAll()).toEqual(['shop-web-1 v1 exited']);
+    expect(await apply()).toBeUndefined();
+    expect(listMethods()).toEqual(['up']);
+  });
+
   it('is started only through Compose', async () => {
     await deploy({ web: web(1, null, { pre_start: [{ command: ['true'] }] }) });
     sim.world.engine.stop(sim.world.container('shop-web-1'));
