@@ -420,8 +420,12 @@ describe('a crash in a backup', async () => {
         const where = `${when} call ${call} of ${count}`;
         const { sim, archives } = await setUp();
         sim.world.crashAt(call, when);
+        // A hook job reads the deployed images, and reports any error of that call as its own failure.
         await expect(run(sim), where).rejects.toSatisfy(
-          (error: Error) => error instanceof CrashError || (error as { cause?: unknown }).cause instanceof CrashError,
+          (error: Error & { code?: string }) =>
+            error instanceof CrashError ||
+            error.cause instanceof CrashError ||
+            (error.code === 'HOOK_FAILED' && sim.world.calls.some(({ outcome }) => outcome === 'crash')),
         );
         sim.crash();
         archives.open();
