@@ -1,8 +1,11 @@
 // `windlass run --once`. Each pass reopens the state, as a new process would.
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { runControllerOnce } from '../../src/app/system/run-controller.ts';
 import { getPassExitCode } from '../../src/cli/exit-codes.ts';
 import { Fault } from '../../src/core/fault.ts';
+import type { Replica } from '../../src/ports/archive-backend.ts';
 import { leaseName } from '../../src/state/stack-lease.ts';
 import { SimArchives } from '../sim/sim-archives.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
@@ -20,11 +23,13 @@ function setUp(files: Readonly<Record<string, string>> = {}) {
   const archives = new SimArchives(sim);
   for (const name of ['shop', 'blog']) archives.volumes.set(`${name}_data`, { file: name });
   sim.source.push({ 'stacks/shop/compose.yaml': web(), ...files });
+  const replicas: Replica[] = [];
   const never = new AbortController().signal;
   async function runPass(stop = never) {
     await sim.clock.advance(1);
     sim.crash();
     archives.open();
+    archives.open({ archives: { ...sim.deps.archives!, replicas } });
     const call = { signal: never, stop, trigger: 'test', note: () => {}, onItem: () => {} };
     const problems = await sim.run(runControllerOnce(sim.ctx, call));
     return [getPassExitCode(problems), ...problems.map(({ stack, reason }) => `${stack} ${reason}`.trim())];
@@ -32,7 +37,7 @@ function setUp(files: Readonly<Record<string, string>> = {}) {
   const listStates = (name = 'shop') => sim.world.containersOf(name).map(({ state }) => state);
   const listRuns = (name = 'shop') =>
     sim.deps.store.runs({ stack: name }).map(({ operation, outcome }) => `${operation} ${outcome}`);
-  return { sim, archives, runPass, listStates, listRuns };
+  return { sim, archives, replicas, runPass, listStates, listRuns };
 }
 
 describe('a single pass', () => {
@@ -160,6 +165,22 @@ describe('a single pass', () => {
     await expect(runPass(stop.signal)).rejects.toMatchObject({ code: 'CANCELLED' });
     expect([sim.deps.state.controller.heartbeat.get(), sim.deps.store.leases()]).toEqual([null, []]);
     expect([await runPass(), listStates()]).toEqual([[0], ['running']]);
+  });
+
+  it('replicates and drills the archive that it has just made', async () => {
+    const { sim, replicas, runPass } = setUp({
+      'stacks/shop/stack.yaml': stack('backup: { schedule: "0 * * * *", drill: { schedule: "0 * * * *" } }'),
+    });
+    const store = new DirStore({ directory: join(sim.dir, 'offsite'), nowMs: () => sim.clock.nowMs() });
+    replicas.push({ name: 'offsite', store });
+    expect(await runPass()).toEqual([0]);
+    await sim.clock.advance(HOUR);
+    // The simulated volumes cannot be written, so the drill fails.
+    expect(await runPass()).toEqual(expect.arrayContaining([1, 'shop DrillFailed']));
+    const { archive } = sim.deps.state.stack.lastBackups.get('shop')!;
+    expect(await store.list()).toMatchObject([{ id: archive }]);
+    expect(sim.deps.state.stack.lastDrills.get('shop')).toMatchObject({ outcome: 'failed' });
+    expect(await runPass()).toEqual([1, 'shop DrillFailed']);
   });
 
   it('makes each due backup once, and fails until a failed one succeeds', async () => {
