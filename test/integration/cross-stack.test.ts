@@ -61,7 +61,7 @@ describe('a change that crosses stacks', () => {
       [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nvars: { PASSWORD: "@secret!" }\n',
     });
     await converge(declare(OLD));
-    const password = docker('exec', `${OLD}-db-1`, 'printenv', 'PASSWORD');
+    const password = docker('exec', `${OLD}-db-1`, 'sh', '-c', 'env | grep ^PASSWORD=.');
     fleet.push({ [`stacks/${OLD}`]: null, ...declare(NEW) });
     expect(await planStack(NEW)).toMatchObject({ code: 'STACK_RENAMED' });
     const file = join(fleet.dir, 'password');
@@ -69,7 +69,7 @@ describe('a change that crosses stacks', () => {
     writeFileSync(file, stored.out, { mode: 0o600 });
     await fleet.windlass('vault', 'set', 'PASSWORD', '--scope', `stack/${NEW}`, '--from-file', file);
     await converge({});
-    expect(docker('exec', `${NEW}-db-1`, 'printenv', 'PASSWORD')).toBe(password);
+    expect(docker('exec', `${NEW}-db-1`, 'sh', '-c', 'env | grep ^PASSWORD=.')).toBe(password);
     expect(containersOf(OLD)).toEqual({});
   });
 });

@@ -21,12 +21,14 @@ export function findSuccessorService(before: DesiredService, desired: Desired): 
 /** Returns 0 for unrelated stacks. A commit may also edit the stack, so half of the services are enough. */
 function scoreStacks(before: Desired, after: Desired): number {
   let continued = 0;
+  let keepsImage = false;
   let sameImage = 0;
   let equalFields = 0;
   for (const service of before.services) {
     const successor = findSuccessorService(service, after);
     if (successor) {
       continued++;
+      keepsImage ||= hasSameImage(service, successor);
       const fields = Object.entries(service.fields);
       equalFields += fields.filter(([path, value]) => successor.fields[path] === value).length / (fields.length || 1);
     } else if (after.services.some((other) => hasSameImage(service, other))) sameImage++;
@@ -34,7 +36,7 @@ function scoreStacks(before: Desired, after: Desired): number {
   const isSameFolder = getFolder(before) === getFolder(after);
   const similar = continued + sameImage / 2;
   const half = Math.min(before.services.length, after.services.length) / 2;
-  if (!isSameFolder && (continued > 0 ? similar < half : similar <= half)) return 0;
+  if (!isSameFolder && (keepsImage ? similar < half : similar <= half)) return 0;
   const sharesVolume = before.volumes.some(({ name }) => after.volumes.some((volume) => volume.name === name));
   const size = Math.max(1, before.services.length, after.services.length);
   return (similar + equalFields) / size + 2 * (Number(isSameFolder) + Number(sharesVolume));
