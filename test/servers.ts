@@ -17,6 +17,7 @@ export type ServerName =
   | 'sops'
   | 'traefik'
   | 'caddy'
+  | 'gitea'
   | 'docker-compose'
   | 'sshd'
   | 'docker-registry'
