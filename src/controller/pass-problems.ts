@@ -1,10 +1,11 @@
 // Lists what keeps a single pass from being a success, from the state that the pass leaves behind.
+
+import { WAITING_REASON } from '../core/request/lifecycle.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
 import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
-import { WAITING_REASON } from '../operations/requests/request-status.ts';
 import { isLocked } from '../state/leases.ts';
 import { FLEET } from './fleet-status.ts';
 import type { ControllerScope } from './scope.ts';

@@ -17,7 +17,7 @@ let calls = 0;
 
 /** Read-only calls are not counted. */
 const READS =
-  /^(?:find|mark|list|read|inspectVolume|volumeSizeBytes|close|info|observe|events|resolve|logs|value|values|applied|allApplied|holds|leases|renew|attempt|written|conditions|journalOf|changeCounter|runs|scratch)/;
+  /^(?:find|mark|list|read|inspectVolume|volumeSizeBytes|close|info|composeVersion|observe|events|resolve|logs|value|values|applied|allApplied|holds|leases|renew|attempt|written|conditions|journalOf|changeCounter|runs|scratch)/;
 const withKillPoint = <T extends object>(inner: T): T =>
   new Proxy(inner, {
     get(target, key) {

@@ -102,7 +102,7 @@ export class RestoreWorld {
     const { process } = this;
     const { deps } = this.sim;
     const reads =
-      /^(find|mark|list|read|inspectVolume|volumeSizeBytes|removeStaleHelpers|close|info|observe|events|resolve|logs)/;
+      /^(find|mark|list|read|inspectVolume|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
     const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
     const opened: SimDependencies = {
       ...deps,

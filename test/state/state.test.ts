@@ -125,11 +125,21 @@ describe('clearStack', () => {
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
-    ['uninstall', ['installing/', 'image-check/', 'rejected-images/', 'refused/']],
-    ['purge', ['installing/', 'image-check/', 'rejected-images/', 'refused/', 'previous/']],
+    ['uninstall', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/']],
+    ['purge', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/', 'previous/']],
     [
       'drill-end',
-      ['installing/', 'image-check/', 'rejected-images/', 'refused/', 'previous/', 'heals/', 'secrets/', 'generation/'],
+      [
+        'installing/',
+        'created/',
+        'image-check/',
+        'rejected-images/',
+        'refused/',
+        'previous/',
+        'heals/',
+        'secrets/',
+        'generation/',
+      ],
     ],
   ])('on %s deletes the declared values of that stack only', (occasion, prefixes) => {
     const { state, store } = openTestState();

@@ -3,7 +3,7 @@
 import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
-import { REMOVED_FROM_BRANCH } from '../../core/request/lifecycle.ts';
+import { REMOVED_FROM_BRANCH, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Painter } from '../io.ts';
@@ -22,7 +22,7 @@ const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; 
     return { state: 'gone', reason: REMOVED_FROM_BRANCH, detail };
   }
   if (isPastPending || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
-  if (snapshot?.reason === 'waits' && evaluation.state === 'ready') return snapshot;
+  if (snapshot?.reason === WAITING_REASON && evaluation.state === 'ready') return snapshot;
   return evaluation;
 };
 

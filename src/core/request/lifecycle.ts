@@ -145,3 +145,6 @@ export interface RequestSnapshot {
   /** While the request waits for free space, the fault code. It identifies the cause, as the sizes in `detail` vary. */
   readonly waitCode?: string;
 }
+
+/** The stored reason of a request that is authorised but blocked. */
+export const WAITING_REASON = 'waits';

@@ -1,6 +1,6 @@
 // Records a request's status changes in the ledger, the event log and the controller's log.
 import type { FaultCode } from '../../core/fault.ts';
-import { isTerminal, type RequestEvent, type RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { isTerminal, type RequestEvent, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { advanceRequest, applyEvaluation, createRequestSnapshot } from '../../core/request/transitions.ts';
 import type { LogEntry } from '../../core/status/log-entry.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -8,9 +8,6 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import type { EvaluatedRequest, TrustSnapshot } from '../trust/trust-snapshot.ts';
-
-/** The stored reason of a request that is authorised but blocked. */
-export const WAITING_REASON = 'waits';
 
 /** Receives a redacted log line as soon as the change happens. */
 export type RequestLog = (line: string, level?: LogEntry['level']) => void;

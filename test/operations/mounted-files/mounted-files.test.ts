@@ -73,9 +73,22 @@ describe('the mounted files of a stack', () => {
     expect([conf(), readFileSync(hostPath('conf/new'), 'utf8')]).toEqual(['2', 'x']);
   });
 
-  it('are not reverted once containers may have changed, even if the next attempt fails earlier', async () => {
+  it('are reverted if Compose fails before it replaces a container', async () => {
     push({ 'conf/c': '2' });
     sim.world.failNext('up');
+    expect(codes(await sim.apply())).toHaveLength(1);
+    expect(conf()).toBe('1');
+  });
+
+  it('are not reverted once a container was replaced, even if the next attempt fails earlier', async () => {
+    push({ 'conf/c': '2' });
+    const { engine } = sim.deps;
+    const { up } = engine;
+    engine.up = async (input) => {
+      engine.up = up;
+      await up(input);
+      throw new Error('the start failed');
+    };
     expect(codes(await sim.apply())).toHaveLength(1);
     expect(conf()).toBe('2');
     push({ 'compose.yaml': compose(BUILT), 'conf/c': '3' });

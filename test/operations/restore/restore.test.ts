@@ -657,6 +657,8 @@ describe('a restored stack whose state was lost', () => {
     world.data.set('shop_data_g1', 'written since');
     return { world, archive };
   }
+  const createDeclaredFolder = (world: RestoreWorld) =>
+    mkdirSync(join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf'), { recursive: true });
   function loseState(world: RestoreWorld): void {
     for (const ending of ['', '-wal', '-shm']) rmSync(join(world.sim.dir, `windlass.db${ending}`), { force: true });
     world.restart();
@@ -682,6 +684,9 @@ describe('a restored stack whose state was lost', () => {
     world.data.set('shop_data_g2', 'newest');
     world.sim.world.remove('shop-web-1');
     loseState(world);
+    // Without a container nothing names the restored folder, and the stack must not start on an empty one.
+    expect(await world.sim.evaluate()).toMatchObject([{ kind: 'refused', fault: { code: 'DATA_LEFT_BEHIND' } }]);
+    createDeclaredFolder(world);
     await world.sim.apply();
     expect(world.readMount('shop-web-1', '/data')).toBe('newest');
   });
@@ -717,6 +722,7 @@ describe('a restored stack whose state was lost', () => {
         { kind: 'refused', fault: { code: 'VAULT_SECRET_LOST', message: expect.stringContaining(older) } },
       ]);
       world.secrets.set('stack/shop PASSWORD', 'old secret');
+      createDeclaredFolder(world);
       expect([...(await world.sim.apply())!.failures.values()].map(String)).toEqual([]);
     },
   );
