@@ -43,8 +43,14 @@ export function findRecreateReason(
   if (external && !isFinished(context, service, container, before))
     return { cause: 'stranger-replaced', detail: external };
   const provider = findChangedMountProvider(index, service, container);
-  if (provider && !isFinished(context, service, container, before))
-    return { cause: 'shared-mounts-changed', detail: provider };
+  if (provider && !isFinished(context, service, container, before)) {
+    // Release 0.1.0 left such a container as it was, and upgrading Windlass must not recreate it.
+    const isFromRelease = context.applied !== null && context.applied.desired.versionlessDigest === undefined;
+    if (!isFromRelease) return { cause: 'shared-mounts-changed', detail: provider };
+    context.warnings.push(
+      `${container.name} still has the old mounts of ${provider}; it is recreated after the stack's next update`,
+    );
+  }
   const changedNetwork = service.networks.find((network) => networkDiff.changed.has(network.name));
   if (changedNetwork) return { cause: 'network-changed', detail: changedNetwork.name };
   const altered = service.networks.find((network) => networkDiff.altered.has(network.name));
