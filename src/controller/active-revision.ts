@@ -44,6 +44,12 @@ export class ActiveRevision {
     return hold !== null && isRestoredHold(hold) && this.isRequestStack(stack.name) ? null : hold;
   }
 
+  /** Whether a hold forbids even the repair of the applied revision. The hold of a finished restore does not. */
+  blocksHeal(stack: LoadedStack): boolean {
+    const hold = this.findHold(stack);
+    return hold !== null && !isRestoredHold(hold);
+  }
+
   /** Lists the stacks that a request created and git does not declare. */
   listRequestStacks(): readonly string[] {
     const fleet = this.snapshot?.fleet;

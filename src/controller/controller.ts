@@ -27,7 +27,6 @@ import { Queue, type ReconcileResult } from './queue.ts';
 import { Recovery } from './recovery.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
-import { RequestRunner } from './request-runner.ts';
 import { Resync } from './resync.ts';
 import type { ControllerScope } from './scope.ts';
 import { SinglePass } from './single-pass.ts';
@@ -111,9 +110,11 @@ export class Controller {
     this.#recovery = new Recovery(scope, this.#monitor);
     const parts = { monitor: this.#monitor, deploys: this.#deploys, recovery: this.#recovery };
     const pruner = new Pruner(scope, this.#deploys, this.#recovery);
-    const requests = new RequestRunner(scope, this.#deploys, this.#recovery);
     this.#resync = new Resync(scope, { ...parts, pruner });
-    this.#source = new SourceReconciler(scope, { ...parts, resync: this.#resync, fleetStatus, requests });
+    this.#source = new SourceReconciler(scope, { ...parts, resync: this.#resync, fleetStatus });
+    this.#recovery.onRestoreEnded = () => {
+      if (!stop.aborted) void this.#refresh('restore ended');
+    };
     this.#stacks = new StackReconciler(scope, { ...parts, resync: this.#resync, progress });
 
     const signal = AbortSignal.any([stop, scope.abort]);
@@ -150,7 +151,7 @@ export class Controller {
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
       this.#loops.push(
         finished,
-        watchTriggers(this.#scope, (trigger) => this.refresh(trigger)),
+        watchTriggers(this.#scope, (trigger) => this.#refresh(trigger)),
       );
       await finished;
       return listPassProblems(this.#scope, startedAtMs);
@@ -175,21 +176,22 @@ export class Controller {
     const { source, clock, archives } = this.#scope.deps;
     await this.#recovery.start();
     await this.#drills.cleanUp();
+    void this.#recovery.resumeRestores();
     const { pollMs, schedule } = this.#options;
     const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
-    if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.refresh('push')));
+    if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.#refresh('push')));
     const signal = this.#stop.signal;
     this.#loops.push(
-      ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.refresh('poll'))]),
+      ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
       poll(clock, this.#options.intervalMs, signal, async () => {
         await this.resync('schedule');
         if (!this.#monitor.isReachable) return;
         await collectGarbage(this.#scope, this.#monitor);
-        await this.#recovery.resumeRestores();
+        void this.#recovery.resumeRestores();
       }),
       this.#monitor.watch((trigger) => this.resync(trigger)),
-      watchTriggers(this.#scope, (trigger) => this.refresh(trigger)),
+      watchTriggers(this.#scope, (trigger) => this.#refresh(trigger)),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(this.#getSnapshotIfReachable())),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
@@ -198,12 +200,12 @@ export class Controller {
       poll(clock, IMAGE_CHECK_MS, signal, () => runDueImageChecks(this.#scope, this.#getSnapshotIfReachable())),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
     );
-    await this.refresh('start');
+    await this.#refresh('start');
   }
 
   /** Returns false if the source was unreachable. */
   async #reconcileOnSchedule(): Promise<boolean> {
-    await this.refresh('schedule');
+    await this.#refresh('schedule');
     await this.resync('schedule');
     return this.#source.isReachable;
   }
@@ -216,6 +218,7 @@ export class Controller {
     for (const close of this.#closers) await close();
     await this.#scope.queue.close();
     await Promise.allSettled([...this.#loops, this.#recovery.idle(), this.#source.idle(), this.#resync.idle()]);
+    await this.#source.requests.idle();
     this.#stopped.abort();
     this.#lease.release();
   }
@@ -224,8 +227,13 @@ export class Controller {
     this.#abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
   }
 
-  /** Fetches the source, and resyncs if the tip moved. */
-  refresh(trigger: string): Promise<void> {
+  /** Fetches the source, resyncs if the tip moved, and waits for the requests that are running. */
+  async refresh(trigger: string): Promise<void> {
+    await this.#refresh(trigger);
+    await this.#source.requests.idle();
+  }
+
+  #refresh(trigger: string): Promise<void> {
     return runUnderOnly(this.#lease, () => this.#source.refresh(trigger));
   }
 

@@ -79,7 +79,7 @@ export class PartialHealer {
   async #apply(name: string, heals: readonly EvaluatedStack[], trigger: string): Promise<void> {
     const { ctx, deps, queue, revision, reporter, stop, abort } = this.#scope;
     const stack = this.#findSettings(name) ?? heals[0]?.stack;
-    if (heals.length === 0 || stack?.drift !== 'heal' || revision.findHold(stack) || stop.aborted) return;
+    if (heals.length === 0 || stack?.drift !== 'heal' || revision.blocksHeal(stack) || stop.aborted) return;
     const nowMs = deps.clock.nowMs();
     const healTimes = readHealTimes(deps, name);
     const delayMs = isLockedExclusively(deps, name) ? RETRY_MS : nextHealMs(healTimes, nowMs) - nowMs;

@@ -5,7 +5,9 @@ import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
+import { findClaimingRequest } from '../operations/requests/claimed-stacks.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { Recovery } from './recovery.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
@@ -58,6 +60,10 @@ export class Pruner {
   #deferToOtherWork(applied: Applied, trigger: string): boolean {
     // The reconcile that follows the recovery prunes the stack.
     if (this.#recovery.isRecovering(applied.stack)) return true;
+    // The resync that follows the request prunes the stack.
+    const { deps } = this.#scope;
+    if (findClaimingRequest(deps, applied.stack) !== null) return true;
+    if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === applied.stack)) return true;
     // The running deploy is superseded first. The reconcile that follows it prunes the stack.
     if (this.#deploys.has(applied.stack)) {
       this.#scope.queue.add(applied.stack, trigger);

@@ -8,6 +8,7 @@ import {
   listInterruptedStacks,
   resumeInterruptedWork,
 } from '../operations/lifecycle/resume-interrupted.ts';
+import { buildRestoreOptions } from '../operations/requests/request-operation.ts';
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
 import { isLocked } from '../state/leases.ts';
@@ -19,6 +20,8 @@ import type { ControllerScope } from './scope.ts';
 const UNQUIESCE_RETRY_MS = 60_000;
 
 export class Recovery {
+  /** Called when a resumed restore has ended, so that its request can continue. */
+  onRestoreEnded: () => void = () => {};
   readonly #scope: ControllerScope;
   readonly #monitor: NodeMonitor;
   /** The stacks whose interrupted hooks are being resumed. Nothing else may touch them until that ends. */
@@ -30,6 +33,8 @@ export class Recovery {
   readonly #interruptedHooks = new Map<string, ResumedHookRun>();
   /** The next retry time for each stack that a crashed process left quiesced. */
   readonly #unquiesceRetries = new Map<string, number>();
+  /** The resumptions of interrupted restores, by restore ID. */
+  readonly #resuming = new Map<string, Promise<void>>();
   /** Resolves after the first fetch, whether or not it succeeded. */
   readonly #firstFetch = Promise.withResolvers<void>();
 
@@ -45,7 +50,6 @@ export class Recovery {
     abandonInterruptedDrills(this.#scope.deps);
     await this.#removeStaleHelpers();
     this.#recoverAllStacks();
-    await this.resumeRestores();
   }
 
   isRecovering(stack: string): boolean {
@@ -59,6 +63,7 @@ export class Recovery {
 
   async idle(): Promise<void> {
     await Promise.allSettled(this.#recovering.values());
+    await Promise.allSettled(this.#resuming.values());
   }
 
   /**
@@ -128,24 +133,32 @@ export class Recovery {
     }
   }
 
-  /**
-   * Resumes interrupted restores, so that nothing is deployed over a partial one. If that fails, the stack stays held.
-   */
+  /** Resumes interrupted restores. Their stacks stay held until they end, so callers need not wait. Never throws. */
   async resumeRestores(): Promise<void> {
-    const unfinished = listUnfinishedRestores(this.#scope.deps);
-    if (unfinished.length === 0) return;
-    const { buildRestoreOptions } = await import('../operations/requests/request-operation.ts');
-    const signal = this.#scope.abort;
-    for (const { id, plan } of unfinished.filter(
-      (restore) => !isRestoreRunning(this.#scope.deps, restore.id) && !this.#recovering.has(restore.plan.target),
-    ))
-      try {
-        this.#scope.reporter.log(`resuming the interrupted restore ${id}`, { stack: plan.target });
-        await resumeRestore(this.#scope.ctx, id, buildRestoreOptions(this.#scope.ctx, { signal }, `restore ${id}`));
-      } catch (error) {
-        const fault = asFault(error, 'RESTORE_FAILED');
-        this.#scope.reporter.logError(plan.target, fault.message);
-      }
+    const { deps, reporter, stop } = this.#scope;
+    try {
+      for (const { id, plan } of stop.aborted ? [] : listUnfinishedRestores(deps))
+        if (!this.#resuming.has(id) && !isRestoreRunning(deps, id) && !this.#recovering.has(plan.target))
+          this.#resuming.set(
+            id,
+            this.#resumeRestore(id, plan.target).finally(() => this.#resuming.delete(id)),
+          );
+    } catch (error) {
+      reporter.logInternalError('resuming restores', error);
+    }
+    await Promise.allSettled(this.#resuming.values());
+  }
+
+  async #resumeRestore(id: string, stack: string): Promise<void> {
+    const { ctx, queue, reporter, abort: signal } = this.#scope;
+    try {
+      reporter.log(`resuming the interrupted restore ${id}`, { stack });
+      await resumeRestore(ctx, id, buildRestoreOptions(ctx, { signal }, `restore ${id}`));
+    } catch (error) {
+      reporter.logError(stack, asFault(error, 'RESTORE_FAILED').message);
+    }
+    queue.hint(stack, 'restore ended');
+    if (!listUnfinishedRestores(ctx.deps).some((restore) => restore.id === id)) this.onRestoreEnded();
   }
 
   /** Must run before volumes are staged or removed, because a leftover helper container keeps its volume in use. */

@@ -7,6 +7,7 @@ import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decid
 import type { StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
+import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
@@ -125,7 +126,9 @@ export class Resync {
         queue.hint(name, trigger);
     } else if (evaluation.kind === 'evaluated') {
       const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
-      if (facts.needsWork && !facts.hold) queue.hint(name, trigger);
+      // Only a reconcile evaluates the restored revision, which may have drifted.
+      const hold = revision.findHold(revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack, restoring);
+      if ((hold && isRestoredHold(hold)) || (facts.needsWork && !facts.hold)) queue.hint(name, trigger);
       else reporter.updateStatus(name, evaluation, getIdleOutcome(facts));
     } else if (evaluation.kind === 'refused' && evaluation.stack === null) {
       reporter.updateStatus(name, null, getBlockedOutcome(evaluation));

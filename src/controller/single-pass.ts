@@ -48,6 +48,8 @@ export class SinglePass {
     const { monitor, recovery, source, resync, backups, drills, replication } = this.#parts;
     await recovery.start();
     await drills.cleanUp();
+    // The other stacks are reconciled meanwhile.
+    void recovery.resumeRestores();
     await this.#runStep(() => source.refresh(TRIGGER));
     await this.#waitForStartingStacks();
     await this.#runOnEngine((snapshot) => runDueImageChecks(this.#scope, snapshot));
@@ -82,10 +84,11 @@ export class SinglePass {
     const { recovery, source, resync } = this.#parts;
     do {
       await source.idle();
+      await source.requests.idle();
       await recovery.idle();
       await resync.idle();
       await queue.idle();
-    } while (source.isRunning || resync.isRunning);
+    } while (source.isRunning || source.requests.isRunning || resync.isRunning);
   }
 
   /** The queue's own timers check these stacks again. */

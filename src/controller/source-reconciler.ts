@@ -6,8 +6,9 @@ import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../operations/source/verify-revision.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { FleetStatus } from './fleet-status.ts';
+import { Mutex } from './mutex.ts';
 import type { Recovery } from './recovery.ts';
-import type { RequestRunner } from './request-runner.ts';
+import { RequestRunner } from './request-runner.ts';
 import type { Resync } from './resync.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
@@ -16,10 +17,11 @@ export interface SourceReconcilerParts {
   readonly deploys: ActiveDeploys;
   readonly recovery: Recovery;
   readonly resync: Resync;
-  readonly requests: RequestRunner;
 }
 
 export class SourceReconciler {
+  readonly requests: RequestRunner;
+  readonly #lock = new Mutex();
   readonly #scope: ControllerScope;
   readonly #parts: SourceReconcilerParts;
   #fetching: Promise<void> | null = null;
@@ -31,6 +33,11 @@ export class SourceReconciler {
   constructor(scope: ControllerScope, parts: SourceReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
+    this.requests = new RequestRunner(scope, parts, {
+      lock: this.#lock,
+      isCurrent: () => this.#isSourceCurrent,
+      refresh: (trigger) => this.refresh(trigger),
+    });
   }
 
   /** Fetches the source, and resyncs if the tip moved. Calls made during a refresh are merged into one more refresh. */
@@ -43,10 +50,9 @@ export class SourceReconciler {
       try {
         do {
           this.#fetchAgain = false;
-          await this.#fetch(trigger).finally(() => this.#parts.recovery.endWaitForSource());
+          await this.#lock.run(() => this.#fetch(trigger)).finally(() => this.#parts.recovery.endWaitForSource());
           await this.#reconcileHostChanges();
-          // An unreachable source or a rejected tip may hide the rejection of a request, so no request runs then.
-          if (this.#isSourceCurrent && (await this.#parts.requests.run())) void this.#parts.resync.run('request');
+          await this.requests.start(trigger);
         } while (this.#fetchAgain && !this.#scope.stop.aborted);
       } catch (error) {
         this.#scope.reporter.logInternalError('refreshing the source', error);

@@ -16,7 +16,9 @@ import {
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/reconcile/prune.ts';
+import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
+import { findClaimingRequest } from '../operations/requests/claimed-stacks.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
@@ -26,6 +28,7 @@ import type { NodeMonitor } from './node-monitor.ts';
 import { PartialHealer } from './partial-healer.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { Recovery } from './recovery.ts';
+import { RestoredHealer } from './restored-healer.ts';
 import type { Resync } from './resync.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 import { WorkerSlots } from './worker-slots.ts';
@@ -65,6 +68,7 @@ export class StackReconciler {
   readonly #parts: StackReconcilerParts;
   readonly #slots: WorkerSlots;
   readonly #partialHealer: PartialHealer;
+  readonly #restoredHealer: RestoredHealer;
   /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
   readonly #blockages = new Map<string, Blockage>();
   readonly #dependencyGate = new DependencyGate({
@@ -78,6 +82,7 @@ export class StackReconciler {
     this.#scope = scope;
     this.#parts = parts;
     this.#partialHealer = new PartialHealer(scope);
+    this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
     this.#slots = new WorkerSlots(scope.deps.settings.concurrency);
   }
 
@@ -130,6 +135,13 @@ export class StackReconciler {
     }
     if (evaluation.kind !== 'evaluated')
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
+    // The hold is bound to the declaration in git, which a rolled back stack is not evaluated at.
+    const declared = { ...evaluation, snapshot, stack: snapshot.fleet.stacks.get(name) ?? evaluation.stack };
+    const hold = revision.findHold(declared.stack, run.restoring);
+    if (hold && isRestoredHold(hold))
+      return this.#restoredHealer.reconcile(declared, hold, run.trigger, (restored) =>
+        this.#deploy(run, restored, null),
+      );
     // After a retry or several triggers, the conflict that the resync found may be out of date.
     const conflict = triggers.size === 1 && !triggers.has('retry') ? resync.findConflict(name) : null;
     if (conflict && evaluation.diff.changes.some((change) => change.repair === 'create'))
@@ -201,6 +213,10 @@ export class StackReconciler {
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
     if (decision.kind !== 'heal') this.#dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
+    const request = decision.kind === 'deploy' ? findClaimingRequest(deps, name) : null;
+    // The resync that follows the request deploys the stack.
+    if (request !== null)
+      return reporter.updateStatus(name, evaluated, { kind: 'held', reason: `request ${request} is running` });
     // An interrupted heal may itself have stopped the containers.
     if (decision.kind === 'heal' && grace && evaluated.attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(evaluated, [], run.trigger);

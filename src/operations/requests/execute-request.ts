@@ -3,6 +3,7 @@ import { asFault, Fault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
+import { listAffectedStacks } from '../../core/spec/kinds/request.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Receipt } from '../../ports/ledger.ts';
@@ -14,8 +15,11 @@ import type { OperationContext } from '../context.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { withLeases } from '../with-leases.ts';
+import { listChangedStacks } from './claimed-stacks.ts';
+import { authoriseAtTip, fingerprintDeployed } from './confirm-plan.ts';
 import { holdUnrestoredStacks, listRequestTargets } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
+import type { RequestHost } from './request-host.ts';
 import {
   computeOperationDigest,
   describeOperationChanges,
@@ -34,19 +38,34 @@ const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNRE
 /** When resuming a claimed request, a failure to write state is also retried. */
 const RETRY_ON_RESUME: ReadonlySet<string> = new Set([...TRANSIENT_FAULTS, 'FILES_FAILED']);
 
+interface ExecuteOptions {
+  readonly signal: AbortSignal;
+  readonly log: RequestLog;
+  readonly host: RequestHost;
+  /** Whether the stack is being deployed. */
+  readonly isBusy: (stack: string) => boolean;
+}
+
 export async function claimAndExecute(
   ctx: OperationContext,
-  trust: TrustSnapshot,
-  evaluated: EvaluatedRequest,
+  plannedTrust: TrustSnapshot,
+  plannedRequest: EvaluatedRequest,
   snapshot: RequestSnapshot,
-  { report, log }: { readonly report: RequestLog; readonly log: RequestLog },
-  signal: AbortSignal,
+  { report, log, host, isBusy, signal }: ExecuteOptions & { readonly report: RequestLog },
 ): Promise<RequestSnapshot | null> {
   const { deps } = ctx;
   const { clock, state } = deps;
-  const { request } = evaluated.evaluation;
-  if (request === null) throw new Error(`request ${evaluated.id} is ready but was not parsed`);
-  const planned = await planRequestOperation(ctx, request, signal);
+  const { request } = plannedRequest.evaluation;
+  if (request === null) throw new Error(`request ${plannedRequest.id} is ready but was not parsed`);
+  const stacks = listAffectedStacks(request);
+  const deployed = fingerprintDeployed(ctx, stacks);
+  const planned = await host.runUnlocked(() => planRequestOperation(ctx, request, signal));
+  const tip = host.getTip();
+  const authorised =
+    tip && (await authoriseAtTip(ctx, { trust: plannedTrust, evaluated: plannedRequest }, stacks, tip));
+  // The next fetch evaluates and plans the request again.
+  if (!authorised) return null;
+  const { trust, evaluated } = authorised;
   if (planned.kind === 'wait') {
     recordWaiting(ctx, trust, snapshot, report, planned.why, planned.code);
     return null;
@@ -80,9 +99,14 @@ export async function claimAndExecute(
       const { effective } = trust.chain;
       if (subject === null || effective === null)
         throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
+      await storeDiscards(ctx, evaluated.id, request, signal);
+      // Nothing is awaited between this check and the claim, which keeps further deploys out.
+      if (listChangedStacks(work).some(isBusy) || fingerprintDeployed(ctx, stacks) !== deployed) {
+        recordWaiting(ctx, trust, snapshot, report, 'the stack is being deployed');
+        return null;
+      }
       // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
       state.request.intents.put(evaluated.id, work);
-      await storeDiscards(ctx, evaluated.id, request, signal);
       const claimResult = trust.ledger.claim(
         {
           id: evaluated.id,
@@ -97,7 +121,7 @@ export async function claimAndExecute(
         buildReceipt(trust, evaluated, digest, nowMs),
       );
       if (claimResult.kind === 'refused') return null;
-      return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log });
+      return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log, host });
     });
   } catch (error) {
     if (!hasStarted) {
@@ -128,7 +152,7 @@ async function executeClaimed(
   id: string,
   work: RequestOperation,
   snapshot: RequestSnapshot,
-  { signal, log }: { readonly signal: AbortSignal; readonly log: RequestLog },
+  { signal, log, host }: Omit<ExecuteOptions, 'isBusy'>,
 ): Promise<RequestSnapshot> {
   const { deps } = ctx;
   const { store, clock, redact } = deps;
@@ -167,7 +191,7 @@ async function executeClaimed(
   store.putRun(record);
   let detail: string;
   try {
-    detail = redact(await executeRequestOperation(ctx, id, work, { signal }));
+    detail = redact(await host.runUnlocked(() => executeRequestOperation(ctx, id, work, { signal })));
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);
@@ -224,15 +248,14 @@ export function findBlockingRequest(
 export async function resumeClaimedRequests(
   ctx: OperationContext,
   trust: TrustSnapshot,
-  isBusy: (stack: string) => boolean,
-  signal: AbortSignal,
-  log: RequestLog,
+  { isBusy, signal, log, host }: ExecuteOptions,
 ): Promise<{ readonly done: readonly RequestSnapshot[]; readonly isStale: boolean }> {
   const { deps } = ctx;
   const { state, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
+    if (host.getTip() !== trust.tip) break;
     const work = state.request.intents.get(snapshot.id);
     if (work === null) {
       // Without the stored plan, there is no safe way to resume or repeat the request.
@@ -259,7 +282,7 @@ export async function resumeClaimedRequests(
     try {
       await withLeases(deps, listOperationLeases(work), { signal, outermost: true }, async (signal) => {
         isStale = true;
-        done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log }));
+        done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log, host }));
       });
     } catch (error) {
       if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;

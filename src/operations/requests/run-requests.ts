@@ -5,6 +5,7 @@ import type { OperationContext } from '../context.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 import { claimAndExecute, findBlockingRequest, resumeClaimedRequests } from './execute-request.ts';
 import { reportIgnoredFiles, reportRemovedRequests } from './file-warnings.ts';
+import { createStaticHost, type RequestHost } from './request-host.ts';
 import { getRequestStack, type RequestLog, recordEvaluation, recordWaiting } from './request-status.ts';
 
 export interface RunRequestsResult {
@@ -23,6 +24,7 @@ export async function runRequests(
   signal: AbortSignal,
   isBusy: (stack: string) => boolean = () => false,
   log: RequestLog = () => {},
+  host: RequestHost = createStaticHost(tip),
 ): Promise<RunRequestsResult> {
   let trust = await loadTrustSnapshot(ctx.deps, tip);
   const lines: string[] = [];
@@ -34,12 +36,13 @@ export async function runRequests(
   const recordAll = (): void => {
     for (const request of trust.requests) recordEvaluation(ctx, trust, request, report);
   };
-  const finished = await resumeClaimedRequests(ctx, trust, isBusy, signal, log);
+  const finished = await resumeClaimedRequests(ctx, trust, { isBusy, signal, log, host });
   const ran: RequestSnapshot[] = [...finished.done];
   let { isStale } = finished;
   if (!isStale) recordAll();
   for (const { id } of trust.requests) {
     // The previous operation may have taken hours, and the next request may have been rejected in the meantime.
+    if (host.getTip() !== tip) break;
     if (isStale) {
       if (signal.aborted || (await fetchTip(ctx, signal)) !== tip) break;
       trust = await loadTrustSnapshot(ctx.deps, tip);
@@ -59,7 +62,7 @@ export async function runRequests(
       recordWaiting(ctx, trust, snapshot, report, `request ${blockingId} for the same stack has not finished`);
       continue;
     }
-    const outcome = await claimAndExecute(ctx, trust, request, snapshot, { report, log }, signal);
+    const outcome = await claimAndExecute(ctx, trust, request, snapshot, { report, log, isBusy, signal, host });
     if (outcome === null) continue;
     ran.push(outcome);
     isStale = true;

@@ -1,0 +1,31 @@
+// Checks that nothing which a request's plan relies on has changed during the planning, which can take long.
+import type { OperationContext } from '../context.ts';
+import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+
+export interface Authorisation {
+  readonly trust: TrustSnapshot;
+  readonly evaluated: EvaluatedRequest;
+}
+
+/** Compare the results from before and after the planning. */
+export const fingerprintDeployed = ({ deps }: OperationContext, stacks: readonly string[]): string =>
+  JSON.stringify(stacks.map((stack) => deps.store.applied(stack)?.desired.digest ?? null));
+
+/** Evaluates the request at a newer tip. Returns null if that tip changes the request or one of its stacks. */
+export async function authoriseAtTip(
+  ctx: OperationContext,
+  before: Authorisation,
+  stacks: readonly string[],
+  tip: string,
+): Promise<Authorisation | null> {
+  if (tip === before.trust.tip) return before;
+  const fingerprintDeclared = async (commit: string): Promise<string> => {
+    const { fleet } = await ctx.reader.read(commit);
+    return JSON.stringify(stacks.map((stack) => fleet.stacks.get(stack)?.sourceDigest ?? fleet.broken.has(stack)));
+  };
+  if ((await fingerprintDeclared(tip)) !== (await fingerprintDeclared(before.trust.tip))) return null;
+  const trust = await loadTrustSnapshot(ctx.deps, tip);
+  const evaluated = trust.requests.find(({ id }) => id === before.evaluated.id);
+  if (evaluated?.evaluation.state !== 'ready') return null;
+  return evaluated.evaluation.subject === before.evaluated.evaluation.subject ? { trust, evaluated } : null;
+}

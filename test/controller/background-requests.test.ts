@@ -1,0 +1,217 @@
+// Tests what the controller does while a request is planned or executed. The evaluation of signatures is mocked.
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { openLedger } from '../../src/adapters/sqlite/ledger.ts';
+import { Controller } from '../../src/controller/controller.ts';
+import type { Request } from '../../src/core/spec/kinds/request.ts';
+import { OperationContext } from '../../src/operations/context.ts';
+import type { Dependencies } from '../../src/operations/dependencies.ts';
+import { runRequests } from '../../src/operations/requests/run-requests.ts';
+import { CrashingProcess, never, RestoreWorld } from '../sim/restore-world.ts';
+
+const trustMock = vi.hoisted(() => ({ load: (_tip: string): unknown => ({}) }));
+vi.mock('../../src/operations/trust/trust-snapshot.ts', () => ({
+  loadTrustSnapshot: async (_deps: unknown, tip: string) => trustMock.load(tip),
+}));
+
+const compose = (image = 'busybox:1'): string =>
+  `services: { web: { image: "windlass-test/${image}", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n`;
+const FILES = { 'shop/compose.yaml': compose(), 'blog/compose.yaml': compose() };
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
+});
+
+/** Approves a restore of `shop`, which blocks in the given stage until `open` is called. */
+async function setUp(stage: 'planning' | 'execution') {
+  const world = new RestoreWorld();
+  const { sim } = world;
+  cleanups.push(() => world.dispose());
+  const firstTip = sim.source.push(FILES);
+  await sim.apply();
+  const archive = await world.archive('shop', { volumes: { data: 'archived' } });
+  const ledger = openLedger({ directory: sim.dir, fleet: 'f' });
+  cleanups.push(() => ledger.close());
+  const request: Request = {
+    apiVersion: 'windlass/v1',
+    kind: 'Restore',
+    stack: 'shop',
+    archive,
+    safety: 'none',
+    reason: 'damaged',
+    expires: '2030-01-01T00:00:00Z',
+  };
+  const rejectedAt = new Set<string>();
+  trustMock.load = (tip) => {
+    const isOutdated = (ledger.acceptedTip() ?? tip) !== tip;
+    const state = isOutdated ? 'refused' : rejectedAt.has(tip) ? 'rejected' : 'ready';
+    const signatures = { requester: null, approvals: [], nonces: ['n'] };
+    const evaluation = { state, reason: state, detail: '', request, subject: 's', ...signatures };
+    return {
+      requests: [{ id: 'back', path: 'requests/back.yaml', bytes: new Uint8Array(), evaluation }],
+      misnamed: [],
+      skippedCount: 0,
+      presentIds: new Set(['back']),
+      objects: new Map(),
+      chain: { effective: { sha256: 'p', bytes: new Uint8Array() } },
+      ledger,
+      tip,
+    };
+  };
+  const gate = Promise.withResolvers<void>();
+  const blocked = { count: 0 };
+  const block = <T extends object>(inner: T, method: keyof T): T =>
+    new Proxy(inner, {
+      get(target, key) {
+        const value = Reflect.get(target, key, target);
+        if (typeof value !== 'function') return value;
+        if (key !== method) return value.bind(target);
+        return async (...args: unknown[]) => {
+          blocked.count++;
+          await gate.promise;
+          return value.apply(target, args);
+        };
+      },
+    });
+  const trust = { deploy: 'none' as const, anchor: {} as never, ledger, files: async () => ({}) };
+  const createController = (): Controller => {
+    const { archives, payloads } = sim.deps;
+    const deps: Dependencies = {
+      ...sim.deps,
+      trust,
+      ...(stage === 'planning'
+        ? { archives: { ...archives!, store: block(archives!.store, 'verify') } }
+        : { payloads: block(payloads!, 'write') }),
+    };
+    const controller = new Controller({ deps, pollMs: 1_000, intervalMs: 1e9, log: () => {} });
+    cleanups.push(() => {
+      gate.resolve();
+      return sim.run(controller.stop());
+    });
+    return controller;
+  };
+  const until = async (condition: () => boolean): Promise<void> => {
+    for (let tries = 0; tries < 200 && !condition(); tries++) await sim.run(sim.clock.sleep(500));
+    expect(condition()).toBe(true);
+  };
+  return {
+    world,
+    sim,
+    ledger,
+    rejectedAt,
+    blocked,
+    until,
+    createController,
+    open: () => gate.resolve(),
+    state: () => ledger.snapshot('back')?.state,
+    image: (stack: string) => sim.world.containersOf(stack)[0]?.spec.image.replace('windlass-test/', ''),
+    async start(): Promise<Controller> {
+      const controller = createController();
+      await sim.run(controller.start());
+      await until(() => blocked.count > 0);
+      return controller;
+    },
+    async crashInRestore(): Promise<void> {
+      const process = new CrashingProcess();
+      process.crashBefore = 'payloads.write';
+      world.restart(process);
+      await sim.run(runRequests(new OperationContext({ ...sim.deps, trust }), firstTip, never)).catch(() => {});
+      expect(process.hasCrashed).toBe(true);
+      world.restart();
+    },
+  };
+}
+
+describe('while a restore runs', () => {
+  it.each(['new', 'resumed after a crash'])('other stacks are deployed and healed: %s', async (kind) => {
+    const { world, sim, start, crashInRestore, until, open, state, image, blocked } = await setUp('execution');
+    if (kind !== 'new') await crashInRestore();
+    await start();
+    sim.source.push({ ...FILES, 'blog/compose.yaml': compose('web:1') });
+    await until(() => image('blog') === 'web:1' && sim.deps.store.attempt('blog') === null);
+    sim.world.kill('blog-web-1');
+    await until(() => sim.world.container('blog-web-1').state === 'running');
+    expect(state()).toBe('executing');
+    open();
+    await until(() => state() === 'succeeded');
+    expect([world.readMount('shop-web-1', '/data'), blocked.count]).toEqual(['archived', 1]);
+  });
+
+  it('its own stack is not deployed', async () => {
+    const { sim, start, until, open, state, image } = await setUp('execution');
+    await start();
+    sim.source.push({ 'shop/compose.yaml': compose('web:1'), 'blog/compose.yaml': compose('web:1') });
+    await until(() => image('blog') === 'web:1');
+    expect(image('shop')).toBe('busybox:1');
+    open();
+    await until(() => state() === 'succeeded');
+  });
+
+  it('its own stack is pruned only afterwards', async () => {
+    const { sim, start, until, open, state, image } = await setUp('execution');
+    await start();
+    sim.source.push({ shop: null, 'blog/compose.yaml': compose('web:1') });
+    await until(() => image('blog') === 'web:1');
+    expect(image('shop')).toBe('busybox:1');
+    open();
+    await until(() => state() === 'succeeded' && image('shop') === undefined);
+  });
+
+  it('a shutdown waits for it', async () => {
+    const { sim, start, open, state } = await setUp('execution');
+    const stopped = (await start()).stop().then(state);
+    await sim.run(sim.clock.sleep(5_000));
+    open();
+    expect(await sim.run(stopped)).toBe('succeeded');
+  });
+
+  it('a single pass waits for it', async () => {
+    const { sim, createController, until, blocked, open, state } = await setUp('execution');
+    const pass = createController().runOnce();
+    const ended = pass.then((problems) => [problems, state()]);
+    await until(() => blocked.count > 0);
+    open();
+    expect(await sim.run(ended)).toEqual([[], 'succeeded']);
+  });
+});
+
+describe('while a restore is planned', () => {
+  it('a commit to another stack is deployed, and the plan is still used', async () => {
+    const { sim, start, until, open, state, image, ledger, blocked } = await setUp('planning');
+    await start();
+    const tip = sim.source.push({ ...FILES, 'blog/compose.yaml': compose('web:1') });
+    await until(() => image('blog') === 'web:1');
+    open();
+    await until(() => state() === 'succeeded');
+    expect([ledger.findClaim('back')?.tip, blocked.count]).toEqual([tip, 1]);
+  });
+
+  it('a commit to its own stack makes it plan again', async () => {
+    const { sim, start, until, open, state, image, blocked } = await setUp('planning');
+    await start();
+    sim.source.push({ ...FILES, 'shop/compose.yaml': compose('web:1') });
+    await until(() => image('shop') === 'web:1');
+    open();
+    await until(() => state() === 'succeeded');
+    expect([image('shop'), blocked.count]).toEqual(['busybox:1', 2]);
+  });
+
+  it('a rejection keeps it from being claimed', async () => {
+    const { sim, start, until, open, state, ledger, rejectedAt } = await setUp('planning');
+    await start();
+    const tip = sim.source.push({ ...FILES, 'README.md': 'rejected' });
+    rejectedAt.add(tip);
+    await until(() => ledger.acceptedTip() === tip);
+    open();
+    await until(() => state() === 'rejected');
+    expect(ledger.findClaim('back')).toBeNull();
+  });
+
+  it('a shutdown keeps it from being claimed', async () => {
+    const { sim, start, open, ledger } = await setUp('planning');
+    const stopped = (await start()).stop();
+    open();
+    await sim.run(stopped);
+    expect(ledger.findClaim('back')).toBeNull();
+  });
+});
