@@ -18,7 +18,7 @@ import type { ArchiveOptions } from './options.ts';
 export function openArchiveBackend(
   stateDir: string,
   options: ArchiveOptions,
-  tools: RemoteStoreDependencies,
+  tools: Omit<RemoteStoreDependencies, 'recipients'>,
   readStoredKeys: () => readonly string[],
 ): ArchiveBackend {
   let opened: SigningKey | null = null;
@@ -39,19 +39,19 @@ export function openArchiveBackend(
     : null;
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
     (await repository?.contains(place)) ?? false;
+  const recipients = options.recipients ?? [];
   const main =
     place === undefined || place.kind === 'dir'
-      ? new DirStore({ directory, holdsElsewhere })
-      : openRemoteStore(place, { ...tools, holdsElsewhere });
+      ? { store: new DirStore({ directory, holdsElsewhere }) }
+      : openRemoteStore(place, { ...tools, recipients, holdsElsewhere });
   const replicas = (options.replicas ?? []).map((replica) => ({
     name: replica.name,
     // A replica is self-contained: it also holds the payloads that the main store keeps in restic.
-    store:
-      replica.place.kind === 'dir'
-        ? new DirStore({ directory: replica.place.directory ?? join(directory, 'replica') })
-        : openRemoteStore(replica.place, tools),
+    ...(replica.place.kind === 'dir'
+      ? { store: new DirStore({ directory: replica.place.directory ?? join(directory, 'replica') }) }
+      : openRemoteStore(replica.place, { ...tools, recipients })),
   }));
-  const own = withRepository(main, repository);
+  const own = withRepository(main.store, repository);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
     verifyManifestSignature(bytes, signature, [
@@ -61,6 +61,7 @@ export function openArchiveBackend(
       ...extraKeys,
     ]);
   return {
+    ...main,
     store,
     own,
     isRemote: place !== undefined && place.kind !== 'dir',
@@ -75,6 +76,6 @@ export function openArchiveBackend(
         signal,
         check: (bytes, signature) => void check(bytes, signature, extraKeys),
       }),
-    recipients: options.recipients ?? [],
+    recipients,
   };
 }

@@ -51,7 +51,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const archives = openArchiveBackend(
     stateDir,
     options.archives ?? {},
-    { secret: secrets.resolveSetting, env: process.env, redactor },
+    { secret: secrets.resolveSetting, identity: secrets.identity, env: process.env, redactor },
     () => state.archive.trustedKeys.get() ?? [],
   );
   const stopCleaningScratch = cleanScratchPeriodically(stateDir);

@@ -7,7 +7,7 @@ import { createSopsSecretProvider } from '../adapters/secrets/sops.ts';
 import { sopsFiles } from '../adapters/secrets/sops-decrypt.ts';
 import { createAgeEnvelope } from '../adapters/vault/age.ts';
 import { type EmbeddedVaultInput, openVault } from '../adapters/vault/embedded.ts';
-import { openAgeIdentity } from '../adapters/vault/identity.ts';
+import { type AgeIdentitySource, openAgeIdentity } from '../adapters/vault/identity.ts';
 import { openKv2 } from '../adapters/vault/kv2.ts';
 import { readToken } from '../adapters/vault/token.ts';
 import { createTokenRenewal } from '../adapters/vault/token-renewal.ts';
@@ -21,6 +21,8 @@ import type { DependencyOptions } from './options.ts';
 
 export interface OpenSecrets {
   readonly ports: Pick<Dependencies, 'vault' | 'envelope' | 'providers'>;
+  /** The controller's age key, which also opens encrypted archive stores. */
+  readonly identity: AgeIdentitySource;
   /** Resolves a secret reference in windlass.yaml. It is never used for references from the repository. */
   resolveSetting(reference: string): Promise<string>;
   close(): Promise<void>;
@@ -68,6 +70,7 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
         sopsFiles: sopsFiles(sopsKeys),
       },
     },
+    identity,
     resolveSetting,
     close,
   };

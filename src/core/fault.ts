@@ -183,6 +183,10 @@ export const FAULTS = {
     retry: 'manual',
     help: "correct the store's location, credentials, host key or certificate in windlass.yaml",
   },
+  ARCHIVE_KEY_WRONG: {
+    retry: 'manual',
+    help: 'an encrypted store needs `encrypt: true` and the age key of its controller, or of one of its `archives.recipients`, as age.key in the state directory or in WINDLASS_AGE_KEY; its archives are not treated as missing',
+  },
   ARCHIVE_FAILED: { retry: 'retry', help: 'check the disk and the permissions of the archive store' },
   RESTIC_UNFIT: {
     retry: 'manual',

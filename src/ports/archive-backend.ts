@@ -2,10 +2,24 @@
 import type { ArchiveStore } from './archive-store.ts';
 import type { BlobRepository } from './blob-repository.ts';
 
+/** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
+export interface StoreEncryption {
+  inspect(): Promise<{
+    /** The configured recipients that cannot decrypt the whole store yet. */
+    readonly pendingRecipients: readonly string[];
+    /** The number of archives that were stored without encryption. */
+    readonly plainArchives: number;
+  }>;
+  /** Gives the pending recipients access. Storing an archive does that too. */
+  shareKeys(): Promise<void>;
+}
+
 /** A secondary store that receives a copy of each archive. */
 export interface Replica {
   readonly name: string;
   readonly store: ArchiveStore;
+  /** Null for a remote store that is not encrypted. Absent for a folder. */
+  readonly encryption?: StoreEncryption | null;
 }
 
 export interface ArchiveBackend {
@@ -15,6 +29,8 @@ export interface ArchiveBackend {
   readonly own?: ArchiveStore;
   /** True if the main store is on another machine, so that it uses no local disk space. */
   readonly isRemote?: boolean;
+  /** Null if the main store is remote and not encrypted. Absent for a folder. */
+  readonly encryption?: StoreEncryption | null;
   /** The main store's local directory. Absent for a remote store. */
   readonly directory?: string;
   /** Data that is missing from the main store is read from these. */
@@ -36,6 +52,6 @@ export interface ArchiveBackend {
     signal: AbortSignal,
     extraKeys?: readonly string[],
   ): Promise<{ readonly id: string; readonly archives: readonly string[]; readonly sizeBytes: number }>;
-  /** The age recipients that archived secrets are encrypted to, in addition to the controller. */
+  /** The age recipients that archived secrets and encrypted stores are encrypted to, in addition to the controller. */
   readonly recipients: readonly string[];
 }

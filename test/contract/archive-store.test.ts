@@ -7,6 +7,12 @@ import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
 import { S3Objects } from '../../src/adapters/archive/s3/s3-objects.ts';
 import { SftpObjects } from '../../src/adapters/archive/sftp/sftp-objects.ts';
 import { withRepository } from '../../src/adapters/archive/with-repository.ts';
+import {
+  type AgeKey,
+  encryptObjects,
+  generateAgeKey,
+  locateEncrypted,
+} from '../adapters/archive/encryption/encryption-fixture.ts';
 import { S3Double } from '../adapters/archive/s3/s3-double.ts';
 import { SftpDouble } from '../adapters/archive/sftp/sftp-double.ts';
 import { createS3Config, createSftpConfig } from '../adapters/archive/store-fixture.ts';
@@ -18,6 +24,36 @@ async function corruptFile(path: string, how: 'gone' | 'changed'): Promise<void>
   bytes[bytes.length >> 1]! ^= 1;
   await chmod(path, 0o600);
   await writeFile(path, bytes);
+}
+
+/** Small parts make the suite's larger blobs use multipart uploads. */
+async function createS3Harness(ageKey: AgeKey | null): Promise<Harness> {
+  const double = await S3Double.start();
+  const opened: RemoteStore[] = [];
+  const open = () => {
+    const place = createS3Config(double, { prefix: 'fleet/archives' });
+    const objects = new S3Objects({ config: place, partBytes: 256 * 1024, copyPartBytes: 1024 * 1024 });
+    const store = new RemoteStore({ objects: ageKey === null ? objects : encryptObjects(objects, ageKey) });
+    opened.push(store);
+    return store;
+  };
+  return {
+    store: open(),
+    knowsSpace: false,
+    again: open,
+    spoil: async (kind, digest, how) => {
+      const path = pathOf[kind](digest);
+      const key = `fleet/archives/${ageKey === null ? path : locateEncrypted(ageKey, path)}`;
+      if (how === 'gone') return void double.objects.delete(key);
+      const bytes = await double.content(key);
+      bytes[bytes.length >> 1]! ^= 1;
+      await double.replace(key, bytes);
+    },
+    dispose: async () => {
+      for (const store of opened) await store.close();
+      await double.stop();
+    },
+  };
 }
 
 const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
@@ -51,34 +87,8 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       again: () => withRepository(inner.again(), null),
     };
   },
-  // Small parts make the suite's larger blobs use multipart uploads.
-  s3: async () => {
-    const double = await S3Double.start();
-    const opened: RemoteStore[] = [];
-    const open = () => {
-      const place = createS3Config(double, { prefix: 'fleet/archives' });
-      const objects = new S3Objects({ config: place, partBytes: 256 * 1024, copyPartBytes: 1024 * 1024 });
-      const store = new RemoteStore({ objects });
-      opened.push(store);
-      return store;
-    };
-    return {
-      store: open(),
-      knowsSpace: false,
-      again: open,
-      spoil: async (kind, digest, how) => {
-        const key = `fleet/archives/${pathOf[kind](digest)}`;
-        if (how === 'gone') return void double.objects.delete(key);
-        const bytes = await double.content(key);
-        bytes[bytes.length >> 1]! ^= 1;
-        await double.replace(key, bytes);
-      },
-      dispose: async () => {
-        for (const store of opened) await store.close();
-        await double.stop();
-      },
-    };
-  },
+  s3: () => createS3Harness(null),
+  'encrypted s3': async () => createS3Harness(await generateAgeKey()),
   sftp: async () => {
     const double = await SftpDouble.start();
     const opened: RemoteStore[] = [];

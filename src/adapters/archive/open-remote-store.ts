@@ -5,8 +5,12 @@ import { open } from 'node:fs/promises';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/store-config.ts';
 import { Fault } from '../../core/fault.ts';
+import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { getErrnoCode } from './archive-fault.ts';
+import { EncryptedObjects } from './encryption/encrypted-objects.ts';
+import type { KeyringOptions } from './encryption/keyring.ts';
+import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { RemoteStore } from './remote/remote-store.ts';
 import type { S3Credentials } from './s3/s3-client.ts';
 import { S3Objects } from './s3/s3-objects.ts';
@@ -16,11 +20,10 @@ import { SftpObjects } from './sftp/sftp-objects.ts';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
-export interface RemoteStoreDependencies {
+export interface RemoteStoreDependencies extends KeyringOptions {
   /** Resolves a `ref+...` secret reference. Throws a Fault if it has no value. */
   readonly secret: (ref: string) => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
-  readonly redactor: { add(value: string): void };
   readonly holdsElsewhere?: (place: ResticLocation) => Promise<boolean>;
 }
 
@@ -28,37 +31,35 @@ export interface RemoteStoreDependencies {
 export function openRemoteStore(
   config: S3StoreLocation | SftpStoreLocation,
   deps: RemoteStoreDependencies,
-): ArchiveStore {
-  const { holdsElsewhere } = deps;
-  const repositoryOptions = holdsElsewhere ? { holdsElsewhere } : {};
-  if (config.kind === 'sftp')
-    return new RemoteStore({
-      ...repositoryOptions,
-      objects: new SftpObjects({
-        config: {
-          host: config.host,
-          port: config.port,
-          username: config.username,
-          path: config.path,
-          hostKeys: () => loadHostKeys(config),
-          login: () => loadSftpLogin(config, deps),
-        },
-      }),
-    });
+): { readonly store: ArchiveStore; readonly encryption: StoreEncryption | null } {
+  const { holdsElsewhere, identity, recipients, redactor } = deps;
+  const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
+  const encryption = config.encrypt ? new EncryptedObjects(objects, { identity, recipients, redactor }) : null;
+  const store = new RemoteStore({
+    ...(holdsElsewhere ? { holdsElsewhere } : {}),
+    objects: encryption ?? refuseEncrypted(objects),
+  });
+  return { store, encryption };
+}
+
+function openSftpObjects(config: SftpStoreLocation, deps: RemoteStoreDependencies): SftpObjects {
+  const { host, port, username, path } = config;
+  const [hostKeys, login] = [() => loadHostKeys(config), () => loadSftpLogin(config, deps)];
+  return new SftpObjects({ config: { host, port, username, path, hostKeys, login } });
+}
+
+function openS3Objects(config: S3StoreLocation, deps: RemoteStoreDependencies): S3Objects {
   const { endpoint, bucket, region, prefix, pathStyle, caFile } = config;
-  return new RemoteStore({
-    ...repositoryOptions,
-    objects: new S3Objects({
-      config: {
-        endpoint,
-        bucket,
-        region,
-        prefix,
-        pathStyle,
-        ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
-        credentials: () => loadS3Credentials(config, deps),
-      },
-    }),
+  return new S3Objects({
+    config: {
+      endpoint,
+      bucket,
+      region,
+      prefix,
+      pathStyle,
+      ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
+      credentials: () => loadS3Credentials(config, deps),
+    },
   });
 }
 

@@ -5,6 +5,7 @@ export interface ArchiveStoreConfig {
   readonly kind?: 'dir' | 's3' | 'sftp';
   readonly directory?: string;
   readonly url?: string;
+  readonly encrypt?: boolean;
   readonly bucket?: string;
   readonly prefix?: string;
   readonly region?: string;
@@ -22,6 +23,7 @@ export interface ArchiveStoreConfig {
 
 export interface S3StoreLocation {
   readonly kind: 's3';
+  readonly encrypt: boolean;
   /** Null selects AWS. */
   readonly endpoint: string | null;
   readonly bucket: string;
@@ -38,6 +40,7 @@ export interface S3StoreLocation {
 
 export interface SftpStoreLocation {
   readonly kind: 'sftp';
+  readonly encrypt: boolean;
   readonly host: string;
   readonly port: number;
   readonly username: string;
@@ -72,6 +75,10 @@ export function parseStoreLocation(
   const known: readonly string[] = KEYS_BY_KIND[kind];
   const unsupported = ALL_KEYS.find((key) => config[key] !== undefined && !known.includes(key));
   if (unsupported !== undefined) return { error: `${field}.${unsupported} does not apply to a store of kind ${kind}` };
+  if (kind === 'dir' && config.encrypt === true)
+    return {
+      error: `${field}.encrypt needs a store of kind s3 or sftp: a folder cannot be encrypted, so encrypt its disk instead`,
+    };
   if (kind === 'dir') return { kind, directory: config.directory ?? null };
   return kind === 's3' ? parseS3Config(config, field) : parseSftpConfig(config, field);
 }
@@ -94,6 +101,7 @@ function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocati
     return { error: `${field} sets both credentialsFile and accessKey: remove one` };
   return {
     kind: 's3',
+    encrypt: config.encrypt ?? false,
     endpoint: url ?? null,
     bucket,
     region: region ?? 'us-east-1',
@@ -126,6 +134,7 @@ function parseSftpConfig(config: ArchiveStoreConfig, field: string): SftpStoreLo
     return { error: `${field} has no credentials: set sshKeyFile or password` };
   return {
     kind: 'sftp',
+    encrypt: config.encrypt ?? false,
     host: parsed.hostname.replace(/^\[|\]$/g, ''),
     port: parsed.port === '' ? 22 : Number(parsed.port),
     username: decodeURIComponent(parsed.username),

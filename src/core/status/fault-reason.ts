@@ -70,6 +70,7 @@ export const FAULT_REASONS = {
   ARCHIVE_IN_USE: 'Failed',
   ARCHIVE_UNREACHABLE: 'Failed',
   ARCHIVE_DENIED: 'Failed',
+  ARCHIVE_KEY_WRONG: 'Failed',
   ARCHIVE_FAILED: 'Failed',
   RESTIC_UNFIT: 'Failed',
   REPOSITORY_REFUSED: 'Failed',

@@ -87,6 +87,7 @@ export async function replicate(
   const replicaIds = new Set(
     (await replica.store.list()).flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])),
   );
+  await replica.encryption?.shareKeys();
   // Delete the records of archives that either store no longer has.
   const primaryIds = new Set(listed.map((entry) => entry.id));
   for (const id of listKnownCopies(state, replica.name))

@@ -64,6 +64,7 @@ describe('archive store settings', () => {
     ['a directory with `..`', { ...SFTP, url: 'sftp://u@h/~/a/%2e%2e/%2e%2e/b/..%2f' }, /archives\.url .*directory/],
     ['no host key', { kind: 'sftp', url: 'sftp://u@h/p', sshKeyFile: '/k' }, /hostKey .*knownHostsFile/],
     ['no credentials', { kind: 'sftp', url: 'sftp://u@h/p', hostKey: 'SHA256:x' }, /sshKeyFile .*password/],
+    ['an encrypted folder', { directory: '/d', encrypt: true }, /archives\.encrypt .*s3 or sftp/],
     ['a bucket on an SFTP store', { ...SFTP, bucket: 'b' }, /archives\.bucket .*kind sftp/],
   ])('rejects %s', (_, config, pattern) => {
     const place = parseStoreLocation(config, 'archives');

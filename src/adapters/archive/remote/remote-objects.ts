@@ -64,6 +64,8 @@ export interface RemoteObjects {
    * returning a partial list.
    */
   list(folder: string): Promise<readonly RemoteObjectInfo[]>;
+  /** Removes second copies of objects, which `list` does not show. Only garbage collection calls it. */
+  removeSuperseded?(mayDelete: () => boolean): Promise<void>;
   /** Aborts old incomplete uploads, which `list` does not show. */
   abortStaleUploads(olderThanMs: number): Promise<void>;
   freeBytes(): Promise<number | null>;

@@ -35,6 +35,7 @@ import {
 import { untilAborted } from '../until-aborted.ts';
 import { COLLECTOR_MARKERS, RemoteMarkers, WRITER_MARKERS, WRITER_TTL_MS } from './markers.ts';
 import { type RemoteObjectInfo, type RemoteObjects, SMALL_TEMP_FOLDER } from './remote-objects.ts';
+import { MIN_PROGRESS_BYTES, requireProgress } from './require-progress.ts';
 import {
   DEFAULT_REMOTE_RETRY,
   type RemoteRetryPolicy,
@@ -48,8 +49,6 @@ const MANIFESTS = 'manifests/';
 const INCOMING = 'incoming/';
 const ABANDONED_AFTER_MS = 7 * 86_400_000;
 const CONCURRENCY = 8;
-/** A download must deliver this much per deadline. A slower server would never time out, yet never finish. */
-const MIN_PROGRESS_BYTES = 16 * 1024;
 
 export interface RemoteStoreOptions {
   readonly objects: RemoteObjects;
@@ -385,7 +384,8 @@ export class RemoteStore implements ArchiveStore {
     } catch (error) {
       const fault = asFault(error, 'ARCHIVE_FAILED');
       if (fault.code === 'ARCHIVE_MISSING') return null;
-      if (!isContentFault(fault)) throw fault;
+      // One archive that is encrypted to another key must not hide the others.
+      if (!isContentFault(fault) && fault.code !== 'ARCHIVE_KEY_WRONG') throw fault;
       return { kind: 'damaged', id, code: fault.code, why: fault.message };
     }
     if (version !== null) this.#summaries.set(id, { version, listed });
@@ -407,6 +407,7 @@ export class RemoteStore implements ArchiveStore {
       markers.push(...(await this.#objects.list(folder)));
     const newestMs = markers.reduce((newest, marker) => Math.max(newest, marker.modifiedAtMs), 0);
     for (const marker of markers) if (newestMs - marker.modifiedAtMs > ABANDONED_AFTER_MS) await remove(marker.key);
+    await this.#objects.removeSuperseded?.(mayDelete);
     await this.#objects.abortStaleUploads(ABANDONED_AFTER_MS);
   }
 }
@@ -424,27 +425,6 @@ const CONTENT_FAULTS: ReadonlySet<string> = new Set([
   'ARCHIVE_TOO_NEW',
 ]);
 const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
-
-/**
- * Throws TransientError if `MIN_PROGRESS_BYTES` take longer than `windowMs` to arrive. Time spent in the consumer does
- * not count.
- */
-async function* requireProgress(source: AsyncIterable<Uint8Array>, windowMs: number): AsyncGenerator<Uint8Array> {
-  let bytes = 0;
-  let waitedMs = 0;
-  let requestedMs = performance.now();
-  for await (const chunk of source) {
-    bytes += chunk.length;
-    waitedMs += performance.now() - requestedMs;
-    if (bytes >= MIN_PROGRESS_BYTES) [bytes, waitedMs] = [0, 0];
-    else if (waitedMs > windowMs)
-      throw new TransientError(
-        `the server sent less than ${MIN_PROGRESS_BYTES / 1024} KiB within ${windowMs / 1000} s`,
-      );
-    yield chunk;
-    requestedMs = performance.now();
-  }
-}
 
 /** Rethrows connection and permission errors, which reveal nothing about the stored content. */
 function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {

@@ -14,6 +14,8 @@ export class CheckFailure extends Error {
 export interface CheckResult {
   readonly check: string;
   readonly ok: boolean;
+  /** The check passed, but `help` has advice. A warning does not change the exit code. */
+  readonly warning?: true;
   readonly says: string;
   readonly help: string;
 }

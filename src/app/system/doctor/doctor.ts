@@ -4,6 +4,7 @@ import { ArchiveCatalog } from '../../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import type { Call } from '../../call.ts';
 import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
+import { checkEncryption } from './encryption-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -35,6 +36,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     await check(target.name, '', () =>
       doctorChecks.store(target, () => new ArchiveCatalog(ctx.deps, target.replica).list()),
     );
+  if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));

@@ -20,10 +20,9 @@ export const command: Command = {
     if (json) io.json(checks);
     else
       for (const result of checks) {
-        io.print(
-          `${result.ok ? io.paint('green', 'ok  ') : io.paint('red', 'FAIL')} ${result.check.padEnd(10)} ${result.says}`,
-        );
-        if (!result.ok) io.print(`     ${''.padEnd(10)} help: ${result.help}`);
+        const passed = result.warning ? io.paint('yellow', 'WARN') : io.paint('green', 'ok  ');
+        io.print(`${result.ok ? passed : io.paint('red', 'FAIL')} ${result.check.padEnd(10)} ${result.says}`);
+        if (!result.ok || result.warning) io.print(`     ${''.padEnd(10)} help: ${result.help}`);
       }
     return checks.every((result) => result.ok) ? EXIT.done : EXIT.failed;
   },

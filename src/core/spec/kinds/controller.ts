@@ -175,6 +175,12 @@ const storeFields = {
       description: 'the URL of an S3 server, or sftp://USER@HOST[:PORT]/PATH, without a password',
     }),
   ),
+  encrypt: Type.Optional(
+    Type.Boolean({
+      description: "whether to encrypt an S3 or SFTP store to the controller's age key and `archives.recipients`",
+      default: false,
+    }),
+  ),
   bucket: Type.Optional(
     Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$', description: 'the name of a bucket' }),
   ),
@@ -222,7 +228,9 @@ const Archives = Type.Object(
       }),
     ),
     recipients: Type.Optional(
-      Type.Array(Type.String({ pattern: '^age1[0-9a-z]{20,}$', description: 'an age recipient' })),
+      Type.Array(Type.String({ pattern: '^age1[0-9a-z]{20,}$', description: 'an age recipient' }), {
+        description: "the age keys, besides the controller's, that decrypt archived secrets and encrypted stores",
+      }),
     ),
     restic: Type.Optional(Restic),
     helperImage: Type.Optional(

@@ -1,0 +1,51 @@
+// Reports whether each remote archive store is encrypted, and to whom.
+import { plural } from '../../../core/plural.ts';
+import type { ArchiveBackend, StoreEncryption } from '../../../ports/archive-backend.ts';
+import { type CheckResult, toFailedCheck } from './check-result.ts';
+
+const CHECK = 'encryption';
+
+/** Returns one result for each S3 or SFTP store. */
+export async function checkEncryption(
+  archives: Pick<ArchiveBackend, 'encryption' | 'replicas' | 'recipients'>,
+): Promise<readonly CheckResult[]> {
+  const results: CheckResult[] = [];
+  for (const { name, encryption } of [{ name: null, encryption: archives.encryption }, ...(archives.replicas ?? [])])
+    if (encryption !== undefined)
+      results.push(
+        await checkStore(name, encryption, archives.recipients).catch((error: unknown) =>
+          toFailedCheck(CHECK, error, ''),
+        ),
+      );
+  return results;
+}
+
+async function checkStore(
+  replica: string | null,
+  encryption: StoreEncryption | null,
+  recipients: readonly string[],
+): Promise<CheckResult> {
+  const store = replica === null ? 'the main store' : `replica ${replica}`;
+  const warn = (says: string, help: string): CheckResult => ({ check: CHECK, ok: true, warning: true, says, help });
+  if (encryption === null)
+    return warn(
+      `${store} is not encrypted, so its server can read the archived data`,
+      'set `encrypt: true` on the store in windlass.yaml, and keep a copy of the age key on another machine',
+    );
+  const { plainArchives, pendingRecipients } = await encryption.inspect();
+  if (plainArchives > 0)
+    return warn(
+      `${store} still has ${plural(plainArchives, 'unencrypted archive')}`,
+      `once newer backups replace them, run \`windlass backups prune${replica === null ? '' : ` --store ${replica}`}\``,
+    );
+  if (pendingRecipients.length > 0)
+    return warn(
+      `${store} is not encrypted to ${pendingRecipients.join(', ')} yet`,
+      replica === null ? 'take a backup' : 'run `windlass backups replicate`',
+    );
+  const others =
+    recipients.length === 0
+      ? ' only; keep a copy of it on another machine'
+      : ` and ${plural(recipients.length, 'recipient')}`;
+  return { check: CHECK, ok: true, says: `${store} is encrypted to the controller's age key${others}`, help: '' };
+}
