@@ -2,6 +2,7 @@
 import type { Hold } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import { isQuiescedByBackup } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
@@ -25,34 +26,38 @@ export function listStacks(ctx: OperationContext): readonly StackSummary[] {
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
   return [...names].sort().map((name) => ({
     name,
-    conditions: withUnrestoredReplicas(ctx, name, conditions.get(name) ?? [], unrestored),
+    conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
   }));
 }
 
 /**
- * Overrides the stored conditions of a stack whose replica counts a hook did not restore, because it is not ready.
+ * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not
+ * restore its replica counts, or a backup has quiesced its services.
  */
-export function withUnrestoredReplicas(
+export function withLiveState(
   ctx: OperationContext,
   stack: string,
   previous: readonly Condition[],
   unrestored: ReturnType<typeof findUnrestoredReplicas>,
 ): readonly Condition[] {
   const failure = unrestored.get(stack);
-  if (!failure) return previous;
+  const isReady = previous.some(({ type, status }) => type === 'Ready' && status === 'True');
+  if (!failure && !(isReady && isQuiescedByBackup(ctx, stack))) return previous;
   const { conditions } = computeStatus({
-    nowMs: failure.atMs,
+    nowMs: failure?.atMs ?? ctx.deps.clock.nowMs(),
     previous,
     revision: previous.find(({ type }) => type === 'Ready')?.revision ?? '',
     appliedRevision: ctx.deps.store.applied(stack)?.revision ?? '',
     rolledBack: null,
     verified: { kind: 'disabled' },
-    outcome: {
-      kind: 'failed',
-      fault: { code: failure.fault.code, message: ctx.deps.redact(failure.fault.message) },
-    },
+    outcome: failure
+      ? {
+          kind: 'failed',
+          fault: { code: failure.fault.code, message: ctx.deps.redact(failure.fault.message) },
+        }
+      : { kind: 'backing-up' },
     health: null,
     failures: 0,
   });

@@ -6,7 +6,7 @@ import type { Call, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { findController } from '../system/controller-link.ts';
 import { requireStack } from './lookup.ts';
-import { withUnrestoredReplicas } from './status.ts';
+import { withLiveState } from './status.ts';
 
 /** How often `wait` reports what it is waiting for. */
 const WAIT_PROGRESS_MS = 10_000;
@@ -39,7 +39,7 @@ export async function waitForCondition(
   let lastReportMs = clock.nowMs();
   const deadlineMs = clock.nowMs() + timeoutMs;
   for (;;) {
-    const conditions = withUnrestoredReplicas(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));
+    const conditions = withLiveState(ctx, stack, store.conditions(stack), findUnrestoredReplicas(ctx));
     const matchesRevision = (condition: Condition): boolean =>
       revision === null || condition.revision.startsWith(revision);
     const found = conditions.find((condition) => condition.type === type);

@@ -47,7 +47,7 @@ export function findLostNamespace(
 }
 
 /** Compares two engine timestamps, whose number of fractional digits varies. */
-function isLater(time: string | undefined, than: string | undefined): boolean {
+export function isLater(time: string | undefined, than: string | undefined): boolean {
   if (!time || !than) return false;
   const digits = (text: string): string =>
     text

@@ -32,6 +32,7 @@ export const REASONS = [
   'Suspended',
   'Stopped',
   'Held',
+  'BackingUp',
   'OutsideWindow',
   'PruneGuarded',
   'HookFailed',

@@ -21,6 +21,8 @@ export type Outcome =
     }
   /** A deploy or heal is starting. */
   | { readonly kind: 'progressing' }
+  /** A running backup has stopped or paused services. */
+  | { readonly kind: 'backing-up' }
   | { readonly kind: 'waiting'; readonly provider: string }
   | { readonly kind: 'outside-window'; readonly nextOpenMs: number }
   | { readonly kind: 'prune-guarded'; readonly message: string }

@@ -19,6 +19,7 @@ const BENIGN_REASONS: ReadonlySet<Reason> = new Set<Reason>([
   'DependencyNotReady',
   'Progressing',
   'Superseded',
+  'BackingUp',
   'DriftDetected',
 ]);
 /** The benign reasons that produce an event when they first apply. */

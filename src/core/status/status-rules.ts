@@ -36,6 +36,8 @@ function ruleFor<K extends OutcomeKind>(
 }
 /** Health events normally trigger a reconcile. This delay is the fallback for a missed event. */
 const HEALTH_RECHECK_MS = 5_000;
+/** No engine event marks the end of a backup. */
+const BACKUP_RECHECK_MS = 1_000;
 
 const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
@@ -67,6 +69,13 @@ export const STATUS_RULES: readonly StatusRule[] = [
   ruleFor(['held'], {
     description: 'a held stack is not ready: it runs a restored version, or waits for its data',
     result: (hold, { nowMs }) => applyHold(hold, nowMs, { status: 'False', reason: 'Held', message: 'held' }),
+  }),
+  ruleFor(['backing-up'], {
+    description: 'a stack whose services a backup has quiesced is not ready, but has neither failed nor drifted',
+    result: (_, facts) =>
+      progress(keepFailureOrUnknown(facts, 'BackingUp', 'a backup has stopped or paused services'), 'BackingUp', {
+        afterMs: BACKUP_RECHECK_MS,
+      }),
   }),
   ruleFor(['invalid'], {
     description: 'an invalid declaration stalls the stack until a new revision arrives',

@@ -1,9 +1,13 @@
 // Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
 // crash.
 import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { isLocked } from '../../state/leases.ts';
 import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { planQuiesce, restartContainers, stopContainers } from './stop-and-restart.ts';
 
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
 export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
@@ -43,7 +47,7 @@ export async function hasRestartedSinceMove(
 export const abandonMove = ({ deps: { state } }: OperationContext, stack: string): void =>
   state.stack.moveMarkers.delete(stack);
 
-/** `modes` lists the services in start order. With `move`, the containers stay quiesced until that move ends. */
+/** With `move`, the containers stay quiesced until that move ends. */
 export async function quiesceStack(
   ctx: OperationContext,
   stack: string,
@@ -51,20 +55,11 @@ export async function quiesceStack(
   modes: ReadonlyMap<string, Quiesce>,
   signal: AbortSignal,
   move?: string,
+  note?: (line: string) => void,
 ): Promise<void> {
-  const { state, engine: runtime } = ctx.deps;
-  const containers = listProjectContainers(
-    await ctx.observer.observe(move === undefined ? 'known' : [project]),
-    project,
-  );
-  const running = containers.filter((container) => container.state === 'running' || container.state === 'restarting');
-  const quiesced: QuiescedContainer[] = [];
-  for (const [service, mode] of modes)
-    for (const container of running) {
-      // A crash-looping container cannot be paused and would write on its next start, so stop it.
-      if (container.service === service && mode !== 'none')
-        quiesced.push({ id: container.id, how: container.state === 'restarting' ? 'stop' : mode });
-    }
+  const { state } = ctx.deps;
+  const quiesced = await planQuiesce(ctx, project, modes);
+  const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
   // A resumed move must keep the containers that it has already recorded.
   const previous =
     move === undefined
@@ -75,10 +70,7 @@ export async function quiesceStack(
     const starts = Object.fromEntries(containers.map(({ id, detail }) => [id, detail?.startedAt ?? '']));
     state.stack.moveMarkers.put(stack, { move, starts });
   }
-  for (const container of quiesced.toReversed()) {
-    signal.throwIfAborted();
-    await runtime[container.how](container.id, signal);
-  }
+  await stopContainers(ctx, stack, quiesced, { signal, note });
 }
 
 const listQuiescedContainers = ({ deps: { state } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
@@ -106,7 +98,7 @@ export async function withQuiesceRecord(
 
 /**
  * Restarts the quiesced containers, unless a move other than `move` stopped them. It is idempotent and skips removed
- * containers.
+ * containers. A service that does not come back causes only a warning, because the caller may be about to repair it.
  */
 export async function unquiesceStack(
   parent: OperationContext,
@@ -115,21 +107,37 @@ export async function unquiesceStack(
   move?: string,
 ): Promise<void> {
   const ctx = parent.forStack(stack);
-  const { state, engine: runtime } = ctx.deps;
   const moving = getActiveMove(ctx, stack);
   if (moving !== null && moving !== move) return;
-  const quiesced = listQuiescedContainers(ctx, stack);
   // Delete the move record first: the stack may write data from here on, and crash recovery must finish the restart.
-  if (moving !== null) state.stack.moveMarkers.delete(stack);
-  if (quiesced.length === 0) return;
-  const { containers } = (await ctx.observer.observe('known')).observed;
-  for (const { id } of quiesced) {
-    const observed = containers.find((container) => container.id === id);
-    if (observed?.state === 'paused') await runtime.unpause(id, signal);
-    else if (observed && observed.state !== 'running') await runtime.start(id, signal);
-  }
-  state.stack.quiesced.delete(stack);
+  if (moving !== null) ctx.deps.state.stack.moveMarkers.delete(stack);
+  await restartQuiesced(ctx, stack, { signal });
 }
+
+/** Returns the failure of a service that did not come back, which is also published as an event. */
+export async function restartQuiesced(
+  ctx: OperationContext,
+  stack: string,
+  options: Parameters<typeof restartContainers>[3],
+): Promise<Fault | null> {
+  const { deps } = ctx;
+  const quiesced = listQuiescedContainers(ctx, stack);
+  if (quiesced.length === 0) return null;
+  const cause = getQuiesceCause(ctx, stack);
+  const fault = await restartContainers(ctx, stack, quiesced, options);
+  deps.state.stack.quiesced.delete(stack);
+  if (fault) {
+    const message = `after a ${cause}, ${deps.redact(fault.message)}`;
+    publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message, revision: '' });
+  }
+  return fault;
+}
+
+/** Whether a running backup has stopped or paused containers of the stack, or still waits for them to recover. */
+export const isQuiescedByBackup = (ctx: OperationContext, stack: string): boolean =>
+  listQuiescedContainers(ctx, stack).some(({ by }) => by === undefined) &&
+  getActiveMove(ctx, stack) === null &&
+  isLocked(ctx.deps, stack);
 
 /** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
 export function deleteQuiesceRecords({ deps: { state } }: OperationContext, stack: string): void {

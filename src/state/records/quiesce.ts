@@ -2,7 +2,10 @@
 
 export interface QuiescedContainer {
   readonly id: string;
-  readonly how: 'stop' | 'pause';
+  /** With `rejoin`, the container keeps running, and restarts after the one whose namespace it shares. */
+  readonly how: 'stop' | 'pause' | 'rejoin';
+  /** The container was unhealthy or in a restart loop, so nothing waits for it to recover. */
+  readonly wasFailing?: true;
   /** Absent if a backup quiesced the container. */
   readonly by?: 'restart';
 }

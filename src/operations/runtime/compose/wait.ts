@@ -4,12 +4,12 @@ import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
-const POLL_MS = 200;
+export const POLL_MS = 200;
 
 const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' || state === 'dead';
 
-async function createContainerFault(
-  run: ConvergeRun,
+export async function createContainerFault(
+  run: Pick<ConvergeRun, 'deps'>,
   code: FaultCode,
   { id, service, exitCode }: ObservedContainer,
   problem: string,
@@ -76,14 +76,16 @@ export async function waitUntilStable(
   }
 }
 
-const isReady = ({ state, health }: ObservedContainer): boolean =>
+export const isReady = ({ state, health }: ObservedContainer): boolean =>
   state === 'running' && (health === 'healthy' || health === 'none');
 
+export function findFailure(container: ObservedContainer): { code: FaultCode; problem: string } | null {
+  if (hasExited(container)) return { code: 'SERVICE_CRASHED', problem: `exited with code ${container.exitCode}` };
+  if (container.state === 'restarting') return { code: 'SERVICE_CRASHED', problem: 'is in a restart loop' };
+  return container.health === 'unhealthy' ? { code: 'SERVICE_UNHEALTHY', problem: 'is unhealthy' } : null;
+}
+
 async function assertNotFailed(run: ConvergeRun, container: ObservedContainer): Promise<void> {
-  if (hasExited(container))
-    throw await createContainerFault(run, 'SERVICE_CRASHED', container, `exited with code ${container.exitCode}`);
-  if (container.state === 'restarting')
-    throw await createContainerFault(run, 'SERVICE_CRASHED', container, 'is in a restart loop');
-  if (container.health === 'unhealthy')
-    throw await createContainerFault(run, 'SERVICE_UNHEALTHY', container, 'is unhealthy');
+  const failure = findFailure(container);
+  if (failure) throw await createContainerFault(run, failure.code, container, failure.problem);
 }

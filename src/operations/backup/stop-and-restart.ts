@@ -1,0 +1,264 @@
+// Stops running containers, and starts the same ones again as Compose would: in dependency and health order, with their
+// lifecycle hooks and their shared namespaces. The caller stores the list of containers, so that it survives a crash.
+import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { isLater } from '../../core/diff/namespaces.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Quiesce } from '../../core/spec/kinds/backup.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import { sortByStartOrder } from '../../core/state/start-order.ts';
+import type { QuiescedContainer } from '../../state/records/quiesce.ts';
+import type { OperationContext } from '../context.ts';
+import { type ComposeHookInput, loadComposeHookInput, selectService } from '../lifecycle/compose-hook-input.ts';
+import { withLeases } from '../with-leases.ts';
+import { isOneShot, RestartWatch } from './restart-watch.ts';
+
+export interface StopOptions {
+  readonly signal: AbortSignal;
+  readonly note?: ((line: string) => void) | undefined;
+}
+
+const isUp = ({ state }: ObservedContainer): boolean => state === 'running' || state === 'restarting';
+
+const listJoinedIds = ({ detail }: ObservedContainer): readonly string[] =>
+  detail?.shares.flatMap(({ what, id }) => (what === 'volumes' ? [] : [id])) ?? [];
+
+const observeProject = async (ctx: OperationContext, project: string): Promise<readonly ObservedContainer[]> =>
+  listProjectContainers(await ctx.observer.observe([project]), project);
+
+/**
+ * Lists the running containers that `modes` affects, in start order. That includes those that joined a namespace of a
+ * stopped container, because it gets new namespaces when it starts.
+ */
+export async function planQuiesce(
+  ctx: OperationContext,
+  project: string,
+  modes: ReadonlyMap<string, Quiesce>,
+): Promise<readonly QuiescedContainer[]> {
+  const running = (await observeProject(ctx, project)).filter(isUp);
+  const declared = sortByStartOrder(ctx.deps.store.applied(project)?.desired.services ?? []).map(({ name }) => name);
+  const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
+  const planned: QuiescedContainer[] = [];
+  const restarted = new Set<string>();
+  for (const container of services.flatMap((name) => running.filter(({ service }) => service === name))) {
+    const { id, state, health } = container;
+    const mode = modes.get(container.service) ?? 'none';
+    const rejoins = listJoinedIds(container).some((parent) => restarted.has(parent));
+    if (mode === 'none' && !rejoins) continue;
+    // A crash-looping container cannot be paused and would write on its next start, so stop it.
+    const how = mode === 'none' ? 'rejoin' : state === 'restarting' ? 'stop' : mode;
+    if (how === 'stop' || rejoins) restarted.add(id);
+    planned.push({ id, how, ...(state === 'restarting' || health === 'unhealthy' ? { wasFailing: true } : {}) });
+  }
+  return planned;
+}
+
+/** Loading the model runs Compose, so it is skipped unless one of the containers has hooks. */
+function createHookLoader(ctx: OperationContext, stack: string, signal: AbortSignal) {
+  const applied = ctx.deps.store.applied(stack);
+  let loading: Promise<ComposeHookInput> | undefined;
+  return async (service: string): Promise<ComposeHookInput | null> => {
+    if (!applied?.desired.services.some((spec) => spec.name === service && hasComposeHooks(spec))) return null;
+    loading ??= loadComposeHookInput(ctx, applied, signal);
+    return loading;
+  };
+}
+
+/** Stops or pauses the containers, dependents first. A failed `pre_stop` hook does not keep a container running. */
+export async function stopContainers(
+  ctx: OperationContext,
+  stack: string,
+  quiesced: readonly QuiescedContainer[],
+  { signal, note = () => {} }: StopOptions,
+): Promise<void> {
+  const { engine, store, redact } = ctx.deps;
+  const applied = store.applied(stack);
+  const hasHooks = applied?.desired.services.some(hasComposeHooks) ?? false;
+  const containers = applied && hasHooks ? await observeProject(ctx, applied.project) : [];
+  const loadHooks = createHookLoader(ctx, stack, signal);
+  const handled = new Set<string>();
+  for (const { id, how } of quiesced.toReversed()) {
+    signal.throwIfAborted();
+    if (how === 'rejoin') continue;
+    const service = containers.find((container) => container.id === id)?.service;
+    if (how === 'stop' && service !== undefined && !handled.has(service)) {
+      handled.add(service);
+      const hooks = await loadHooks(service);
+      const problem = hooks?.up
+        ? (await catchRefusal(engine.stopServices(selectService(hooks.up, service, containers))))?.message
+        : hooks?.loadError;
+      if (problem) note(`warning: stopping ${service} without its pre_stop hooks: ${redact(problem)}`);
+    }
+    await engine[how](id, signal);
+  }
+}
+
+const catchRefusal = (call: Promise<void>): Promise<Fault | null> =>
+  call.then(
+    () => null,
+    (error: unknown) => {
+      if (error instanceof Fault && error.code !== 'ENGINE_UNREACHABLE' && error.code !== 'CANCELLED') return error;
+      throw error;
+    },
+  );
+
+/**
+ * Starts the containers again and waits until they are healthy. Returns the reason if a service that worked before does
+ * not come back. It is idempotent and skips removed containers. If the engine refuses a start, it starts the others and
+ * then throws.
+ */
+export async function restartContainers(
+  ctx: OperationContext,
+  stack: string,
+  quiesced: readonly QuiescedContainer[],
+  options: StopOptions & { readonly onStarted?: (() => void) | undefined },
+): Promise<Fault | null> {
+  if (quiesced.length === 0) return null;
+  const run = new RestartRun(ctx, stack, quiesced, options);
+  await run.startAll();
+  await rejoinOtherStacks(ctx, stack, quiesced, options);
+  options.onStarted?.();
+  return run.confirm();
+}
+
+class RestartRun {
+  readonly #ctx: OperationContext;
+  readonly #stack: string;
+  readonly #project: string;
+  readonly #quiesced: readonly QuiescedContainer[];
+  readonly #signal: AbortSignal;
+  readonly #watch: RestartWatch;
+  readonly #loadHooks: ReturnType<typeof createHookLoader>;
+  /** The containers that this run has started, which have new namespaces. */
+  readonly #started = new Set<string>();
+  #hookFault: Fault | null = null;
+
+  constructor(ctx: OperationContext, stack: string, quiesced: readonly QuiescedContainer[], options: StopOptions) {
+    this.#ctx = ctx;
+    this.#stack = stack;
+    this.#project = ctx.deps.store.applied(stack)?.project ?? stack;
+    this.#quiesced = quiesced;
+    this.#signal = options.signal;
+    this.#watch = new RestartWatch(ctx, stack, quiesced, options);
+    this.#loadHooks = createHookLoader(ctx, stack, options.signal);
+  }
+
+  async startAll(): Promise<void> {
+    const containers = await observeProject(this.#ctx, this.#project);
+    const recorded = this.#quiesced.flatMap(({ id }) => containers.find((container) => container.id === id) ?? []);
+    const affected = new Set(recorded.map(({ service }) => service));
+    const pending = [...affected];
+    const listAwaited = (name: string): readonly string[] =>
+      (this.#findService(name)?.dependsOn ?? [])
+        .filter(({ service, condition }) => condition === 'service_healthy' && affected.has(service))
+        .map(({ service }) => service);
+    const canStartNow = (name: string): boolean => {
+      const { parents = [], dependsOn = [] } = this.#findService(name) ?? {};
+      const predecessors = [...parents, ...dependsOn.map(({ service }) => service)];
+      return listAwaited(name).length === 0 && !predecessors.some((other) => pending.includes(other));
+    };
+    let refusal: Fault | null = null;
+    while (pending.length > 0) {
+      // A service that waits for nothing must not stay down while another one waits.
+      const name = pending.splice(Math.max(0, pending.findIndex(canStartNow)), 1)[0]!;
+      // The service starts even if its dependency fails, because leaving it stopped would extend the outage.
+      for (const dependency of listAwaited(name)) await this.#watch.waitForDependency(dependency);
+      const replicas = recorded.filter(({ service }) => service === name);
+      const fault = await catchRefusal(this.#startService(name, replicas, containers));
+      refusal ??= fault;
+    }
+    if (refusal) throw refusal;
+  }
+
+  async confirm(): Promise<Fault | null> {
+    return this.#hookFault ?? (await this.#watch.waitUntilBack());
+  }
+
+  #findService(name: string) {
+    return this.#ctx.deps.store.applied(this.#stack)?.desired.services.find((service) => service.name === name);
+  }
+
+  async #startService(
+    name: string,
+    replicas: readonly ObservedContainer[],
+    containers: readonly ObservedContainer[],
+  ): Promise<void> {
+    const { engine } = this.#ctx.deps;
+    const signal = this.#signal;
+    for (const { id, state } of replicas) if (state === 'paused') await engine.unpause(id, signal);
+    const spec = this.#findService(name);
+    const due = replicas.filter((container) => {
+      const isStopped = !isUp(container) && container.state !== 'paused';
+      const wasStopped = this.#quiesced.some(({ id, how }) => id === container.id && how === 'stop');
+      // A one-shot that was not interrupted must not run a second time.
+      if (!wasStopped && isOneShot(this.#ctx.deps.store.applied(this.#stack), name)) return false;
+      return isStopped || hasLostNamespace(container, containers, this.#started);
+    });
+    if (due.length === 0) return;
+    const cutOff = due.filter((container) => isUp(container) || container.state === 'paused');
+    if (cutOff.length > 0) {
+      const stops = cutOff.map(({ id }) => ({ id, how: 'stop' as const }));
+      await stopContainers(this.#ctx, this.#stack, stops, { signal });
+    }
+    for (const { id } of due) this.#started.add(id);
+    const hooks = await this.#loadHooks(name);
+    if (hooks) {
+      const fault = hooks.up
+        ? await catchRefusal(engine.up(selectService(hooks.up, name, containers)))
+        : new Fault('COMPOSE_FAILED', `cannot run the lifecycle hooks of service ${name}: ${hooks.loadError}`);
+      if (fault === null) return;
+      this.#hookFault ??= fault;
+      // Such a service must not start unless its hooks have succeeded. A heal tries them again.
+      if (spec && hasPreStartHooks(spec)) return;
+    }
+    for (const { id } of due) await engine.start(id, signal);
+  }
+}
+
+/** The start times reveal a namespace that was lost before a crash. */
+function hasLostNamespace(
+  container: ObservedContainer,
+  others: readonly ObservedContainer[],
+  started: ReadonlySet<string> = new Set(),
+): boolean {
+  return listJoinedIds(container).some(
+    (id) =>
+      started.has(id) ||
+      isLater(others.find((other) => other.id === id)?.detail?.startedAt, container.detail?.startedAt),
+  );
+}
+
+/**
+ * Restarts the containers of other stacks that joined a restarted one with `container:NAME`. A stack that is locked, or
+ * whose restart fails, is left to its next reconcile, which finds the lost namespace.
+ */
+async function rejoinOtherStacks(
+  ctx: OperationContext,
+  stack: string,
+  quiesced: readonly QuiescedContainer[],
+  { signal, note = () => {} }: StopOptions,
+): Promise<void> {
+  const { deps } = ctx;
+  for (const { stack: other, project, desired } of deps.store.allApplied()) {
+    if (other === stack || !desired.services.some(({ strangers }) => strangers)) continue;
+    const index = await ctx.observer.observe([project]);
+    const parents = index.observed.containers.filter(({ id }) => quiesced.some((container) => container.id === id));
+    const cutOff = listProjectContainers(index, project).filter(
+      (container) => isUp(container) && hasLostNamespace(container, parents),
+    );
+    if (cutOff.length === 0) continue;
+    const fault = await catchRefusal(
+      withLeases(deps, [other], { signal, outermost: true }, async (signal) => {
+        const planned = await planQuiesce(ctx, project, new Map(cutOff.map(({ service }) => [service, 'stop'])));
+        const previous = deps.state.stack.quiesced.get(other);
+        if (previous) return;
+        deps.state.stack.quiesced.put(other, planned);
+        await stopContainers(ctx, other, planned, { signal, note });
+        await new RestartRun(ctx, other, planned, { signal, note }).startAll();
+        deps.state.stack.quiesced.delete(other);
+      }),
+    );
+    if (fault)
+      note(`warning: stack ${other} has not rejoined the namespaces of ${stack}: ${deps.redact(fault.message)}`);
+  }
+}

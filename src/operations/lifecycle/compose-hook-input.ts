@@ -1,0 +1,61 @@
+// Loads what Compose needs to stop and start the deployed services that have lifecycle hooks.
+import { hasComposeHooks } from '../../core/diff/compose-hooks.ts';
+import { asFault } from '../../core/fault.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import type { UpInput } from '../../ports/container-engine.ts';
+import type { OperationContext } from '../context.ts';
+import { loadPinnedModel } from '../images/pin-model.ts';
+import { withReplicaCounts } from '../resolve/replica-counts.ts';
+
+export interface ComposeHookInput {
+  /** The services with `pre_start`, `post_start` or `pre_stop` hooks, which only Compose can run. */
+  readonly hooked: ReadonlySet<string>;
+  /** The input for Compose. Null if no service has such hooks, or if the deployed model cannot be loaded. */
+  readonly up: Omit<UpInput, 'services' | 'forceRecreate'> | null;
+  /** Why the deployed model cannot be loaded. The stack can still be stopped and started, without the hooks. */
+  readonly loadError: string | null;
+}
+
+export async function loadComposeHookInput(
+  ctx: OperationContext,
+  applied: Applied | null,
+  signal: AbortSignal,
+): Promise<ComposeHookInput> {
+  const hooked = new Set(applied?.desired.services.filter(hasComposeHooks).map((service) => service.name));
+  if (!applied || hooked.size === 0) return { hooked, up: null, loadError: null };
+  const skipHooks = (reason: string): ComposeHookInput => ({ hooked, up: null, loadError: reason });
+  const commit = applied.revision.slice(0, 12);
+  try {
+    const snapshot = await ctx.reader.read(applied.revision);
+    const loaded = snapshot.fleet.stacks.get(applied.stack);
+    if (!loaded) return skipHooks(`the deployed commit ${commit} has no valid stack ${applied.stack}`);
+    const resolved = await ctx.resolver.resolve(loaded, snapshot, signal);
+    if (resolved.desired.digest !== applied.desired.digest)
+      return skipHooks(
+        `commit ${commit} now resolves differently than when it was deployed; the next deploy fixes this`,
+      );
+    const { project, projectDir } = resolved.desired;
+    return {
+      hooked,
+      up: { project, projectDir, model: await loadPinnedModel(ctx, resolved, signal), signal },
+      loadError: null,
+    };
+  } catch (error) {
+    signal.throwIfAborted();
+    const message = ctx.deps.redact(asFault(error, 'COMPOSE_FAILED').message);
+    return skipHooks(`cannot load the deployed revision: ${message}`);
+  }
+}
+
+/** Limits the input to the existing containers of one service, so that Compose creates and removes none. */
+export function selectService(
+  up: NonNullable<ComposeHookInput['up']>,
+  service: string,
+  containers: readonly ObservedContainer[],
+): UpInput {
+  // Compose does not count containers that it did not create.
+  const replicas = containers.filter((container) => container.service === service && container.configHash !== '');
+  const model = withReplicaCounts(up.model, new Map([[service, replicas.length]]));
+  return { ...up, model, services: [service], forceRecreate: false, noRecreate: true };
+}
