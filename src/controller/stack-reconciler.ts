@@ -4,6 +4,7 @@ import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependencies } from '../core/plan/dependencies.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
+import { isQuiescedByBackup } from '../operations/backup/quiesce.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
@@ -112,7 +113,8 @@ export class StackReconciler {
       commit: snapshot.revision.commit,
       restoring: listUnfinishedRestores(deps),
     };
-    if (this.#scope.queue.isEarly(name)) return this.#healDuringBackoff(run);
+    if (this.#scope.queue.isEarly(name)) return isQuiescedByBackup(ctx, name) ? DONE : this.#healDuringBackoff(run);
+    if (isQuiescedByBackup(ctx, name)) return reporter.updateStatus(name, null, { kind: 'backing-up' });
     this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
     let index: ObservedIndex;
@@ -125,6 +127,7 @@ export class StackReconciler {
       return DONE;
     }
     if (!evaluation) return DONE;
+    if (isQuiescedByBackup(ctx, name)) return reporter.updateStatus(name, null, { kind: 'backing-up' });
     // The observation is stale: a backup had quiesced the stack and has restarted it since.
     if (wasLocked && !isLockedExclusively(deps, name)) return this.#reconcileSnapshot(name, triggers);
     if (evaluation.kind === 'refused' && evaluation.stack === null) {

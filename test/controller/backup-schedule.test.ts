@@ -255,8 +255,13 @@ it.each(['a request', 'another process'])(
     while (!isReading) await advance(sim, 1);
     await advance(sim, 20_000);
     expect([isReading, sim.world.container('shop-web-1').state]).toEqual([true, 'exited']);
+    expect(deps.store.conditions('shop').find(({ type }) => type === 'Ready')).toMatchObject({
+      status: 'Unknown',
+      reason: 'BackingUp',
+    });
     // Real files are written after the read. Advancing the clock in one step would let the lease expire.
     await advance(sim, 5_000);
+    while (sim.deps.state.stack.quiesced.get('shop')) await advance(sim, 200);
     await pendingBackup;
     await advance(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);

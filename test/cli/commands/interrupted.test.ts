@@ -201,8 +201,8 @@ it('a stack that a killed backup left quiesced is not Ready until it is restarte
     const { status, reason, message } = conditions.find(({ type }) => type === 'Ready')!;
     return { status, reason, message };
   };
-  // The stack stays Ready while the backup is still running.
-  expect((await ready()).status).toBe('True');
+  // While the backup is still running, the stopped service is no failure.
+  expect(await ready()).toMatchObject({ status: 'Unknown', reason: 'BackingUp' });
   sim.crash();
   disk.open();
   disk.during = () => {};
