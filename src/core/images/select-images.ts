@@ -7,6 +7,7 @@ import type { Applied, Attempt } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ImagePin, ImagePins, ImageSelection, RegistryUpdate } from '../state/image-pin.ts';
 import { LABELS } from '../state/labels.ts';
+import { type ArchivedImages, pinArchivedImage } from './archived-images.ts';
 import { createPin, findBuildDigest, findPinnedImage, isSameReference, readAppliedImages } from './pins.ts';
 
 /** Without any option, the deployed images are kept, as a heal requires. */
@@ -18,6 +19,8 @@ export interface ImageOptions {
   readonly updates?: 'automatic' | 'manual';
   /** The images that a rollback returns to. They take precedence over updates. */
   readonly rollback?: ImagePins | undefined;
+  /** The images that a restore returns to. They take precedence over all others. */
+  readonly archived?: ArchivedImages | undefined;
   /** Runs an earlier build of the same inputs, if the engine still has it, instead of building again. */
   readonly reusesBuilds?: boolean;
 }
@@ -43,11 +46,12 @@ export function selectImages(input: ImageInput): ImageSelection {
     const current = keepIfApplicable(input, service, deployed[service.name]);
     const target = keepIfApplicable(input, service, input.rollback?.[service.name]);
     const pin =
-      target && (current || isObtainable(input, target))
+      (input.archived && pinArchivedImage(input.archived, desired, service, index)) ??
+      (target && (current || isObtainable(input, target))
         ? target
         : current
           ? selectSuccessor(input, service, current)
-          : findEarlierBuild(input, service);
+          : findEarlierBuild(input, service));
     if (!pin) continue;
     pins[service.name] = pin;
     if (current && pin.id !== current.id) updates[service.name] = pin;

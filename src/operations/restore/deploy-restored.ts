@@ -1,16 +1,53 @@
 // Evaluates and deploys one stack for a restore, its first boot or its rollback.
 import { Fault } from '../../core/fault.ts';
+import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
+import { canonicalJson } from '../../engine/digest.ts';
+import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { deploy } from '../deploy/deploy.ts';
+import { hasImageUpdates } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
 
-/** Evaluates a stack at a commit. Throws a Fault if the stack cannot be deployed. */
+/** Returns undefined if the request asked for the current images. */
+export async function loadArchivedImages(
+  ctx: OperationContext,
+  synthetic: SyntheticCommit,
+  commit: string,
+): Promise<ArchivedImages | undefined> {
+  if (synthetic.images === 'current') return undefined;
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, synthetic.archive);
+  const { vars = {} } = (await ctx.reader.read(commit)).fleet.stacks.get(synthetic.stack) ?? {};
+  const hasOtherVars = Object.entries(vars).some(([name, value]) => {
+    const archived = manifest.vars[name];
+    return !archived || (archived.kind === 'plain' && canonicalJson(archived.value) !== canonicalJson(value));
+  });
+  return { images: manifest.images, version: manifest.version, hasOtherVars };
+}
+
+/** Evaluates a stack at a stored synthetic commit, with the images of its archive. Throws like `evaluateWithImages`. */
 export async function evaluateForRestore(
   ctx: OperationContext,
   stack: string,
   commit: string,
+): Promise<EvaluatedStack> {
+  const synthetic = ctx.deps.state.archive.syntheticCommits.get(commit);
+  return evaluateWithImages(
+    ctx,
+    stack,
+    commit,
+    synthetic ? await loadArchivedImages(ctx, synthetic, commit) : undefined,
+  );
+}
+
+/** Without `archived`, a deployed service keeps its image. Throws a Fault if the stack cannot be deployed. */
+export async function evaluateWithImages(
+  ctx: OperationContext,
+  stack: string,
+  commit: string,
+  archived?: ArchivedImages,
   stopped: readonly Applied[] = [],
 ): Promise<EvaluatedStack> {
   const snapshot = await ctx.reader.read(commit);
@@ -21,7 +58,7 @@ export async function evaluateForRestore(
     await ctx.observer.observe([stack]),
     leaving,
     undefined,
-    { reusesBuilds: true },
+    { reusesBuilds: true, archived },
   );
   if (result?.kind === 'evaluated') return result;
   if (result?.kind === 'refused') throw result.fault;
@@ -52,6 +89,7 @@ export async function deployForRestore(
           stack: evaluated.name,
           digest,
           revision: evaluated.snapshot.revision.commit,
+          ...(hasImageUpdates(evaluated.images) ? { imageUpdates: evaluated.images.updates } : {}),
           count: 0,
           startedAtMs: clock.nowMs(),
           operation,

@@ -26,7 +26,7 @@ import { removePlaintext } from '../sops/plaintext.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { withLeases } from '../with-leases.ts';
-import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { deployForRestore, evaluateForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
 import { isInOverlay } from './plan/discards.ts';
 import { createRestoreRecord } from './restore-record.ts';
@@ -455,7 +455,7 @@ class RestoreRun {
         // If the interrupted hooks cannot restore their replica counts, the deploy below does.
         await resumeInterruptedHooks(this.#ctx, [target], { signal }).catch(() => []);
         await unquiesceStack(this.#ctx, target, signal);
-        const evaluated = await evaluateForRestore(this.#ctx, target, applied.revision);
+        const evaluated = await evaluateWithImages(this.#ctx, target, applied.revision);
         if (needsWork(evaluated)) await deployForRestore(this.#ctx, evaluated, 'heal', signal);
         this.#reportItem(target, 'rolled back to its previous data');
       } else if (plan.live === null) {

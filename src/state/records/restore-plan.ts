@@ -9,6 +9,8 @@ export interface RestoreOverrides {
   readonly ports?: Readonly<Record<string, readonly string[]>>;
   readonly integrate?: Readonly<Record<string, string>>;
   readonly skipIntegration?: readonly string[];
+  /** Defaults to `archived`. */
+  readonly images?: 'archived' | 'current';
   /**
    * `copy`, the default, restores the archived secrets. `mint` ignores them and generates new values where possible.
    */

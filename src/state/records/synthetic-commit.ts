@@ -26,6 +26,8 @@ export interface SyntheticCommit {
   readonly files: readonly SyntheticFile[];
   readonly ports?: Variant['ports'];
   readonly isolated?: boolean;
+  /** Set if the services need not run the images that the archive recorded. */
+  readonly images?: 'current';
   readonly enclosed?: Variant['enclosed'];
   /** The original `@secret` expression of each variable that now refers to a restored vault value. */
   readonly minted?: Readonly<Record<string, string>>;

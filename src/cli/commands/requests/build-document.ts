@@ -82,6 +82,7 @@ const readOverrides = (flags: Flags): RequestDocument => ({
   ports: readPorts(flags),
   integrate: readMap(flags, 'integrate', (text) => text),
   skipIntegration: readSkippedPlugs(flags),
+  images: textFlag(flags, 'images'),
 });
 
 const readRestoreOptions = (flags: Flags): readonly (readonly [string, unknown])[] => [
@@ -113,6 +114,7 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
     rename: readMap(flags, 'rename', (text) => text),
     ports: readPortsByStack(flags),
     skipIntegration: readSkippedPlugs(flags),
+    images: textFlag(flags, 'images'),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });
 }

@@ -39,6 +39,11 @@ const skipIntegration: Flag = {
   value: 'PLUG',
   help: 'leave this plug unconnected; may be repeated',
 };
+const images: Flag = {
+  type: 'string',
+  value: 'archived|current',
+  help: 'run the archived images, or those that are deployed or tagged now; default archived',
+};
 const restoreFlags: Readonly<Record<string, Flag>> = {
   safety: { type: 'string', value: 'archive|none', help: 'archive the live data first; default archive' },
   // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
@@ -68,6 +73,7 @@ const overrideFlags: Readonly<Record<string, Flag>> = {
     help: 'connect a plug to this provider; may be repeated',
   },
   'skip-integration': skipIntegration,
+  images,
 };
 
 export const purge: Command = {
@@ -119,6 +125,7 @@ export const recover: Command = {
       help: 'override a published port, using the archived stack name: pg.db=5433:5432, or pg.db=5433 to change only the host port; may be repeated',
     },
     'skip-integration': skipIntegration,
+    images,
     ...restoreFlags,
     ...commonFlags,
   },

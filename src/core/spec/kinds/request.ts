@@ -44,11 +44,20 @@ const ports = mapOf(
   'a map of services to published ports; a single number changes only the host port',
 );
 
+const images = Type.Optional(
+  oneOf(['archived', 'current'], {
+    description:
+      '`archived` runs the images that the archive recorded, `current` those that are deployed or tagged now',
+    default: 'archived',
+  }),
+);
+
 const overrides = {
   vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'variables that override those in the archive')),
   ports: Type.Optional(ports),
   integrate: Type.Optional(mapOf(Identifier, Name, 'a map of plugs to their provider stacks')),
   skipIntegration,
+  images,
 };
 
 const safety = Type.Optional(
@@ -99,6 +108,7 @@ export const Recover = Type.Object(
       mapOf(Name, ports, 'a map of stack names in the archive to the ports that their services publish'),
     ),
     skipIntegration,
+    images,
     safety,
     // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the file format
     then: afterwards,

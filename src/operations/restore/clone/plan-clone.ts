@@ -22,7 +22,7 @@ import { findSharedDataConflict } from '../plan/shared-data.ts';
 
 export type CloneRequest = Pick<
   Clone,
-  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration'
+  'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images'
 > & { readonly kind: 'Clone' | 'Move'; readonly target?: string; readonly secrets?: Clone['secrets'] };
 
 export type ClonePlanResult =
@@ -91,6 +91,7 @@ export async function planClone(
     ...(ports ? { ports } : {}),
     ...(integrate ? { integrate } : {}),
     ...(skipIntegration ? { skipIntegration } : {}),
+    ...(request.images ? { images: request.images } : {}),
   };
   const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');
   let restorePlan: RestorePlan | null = null;

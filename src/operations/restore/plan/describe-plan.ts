@@ -1,7 +1,6 @@
 // Describes a restore plan for its approvers.
 import { listManifestBlobs, type Manifest } from '../../../core/archive/manifest.ts';
 import { diffFields } from '../../../core/diff/fields.ts';
-import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { formatDiscard, formatUtcMinute } from '../../../core/request/discard.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
@@ -70,17 +69,6 @@ export async function describeRestorePlan(
         : `git does not declare ${target}: add it to the fleet to keep it up to date`,
   );
   return lines;
-}
-
-/** An archive records image IDs but does not contain the images, so a tag may have moved since the backup. */
-export function describeImageChanges({ index, images }: EvaluatedStack, manifest: Manifest): readonly string[] {
-  return manifest.images.flatMap(({ service, reference, imageId }) => {
-    const image = findObservedImage(index, images.pins[service]?.id ?? reference);
-    if (!image) return [`image ${reference} of ${service} is not present and will be pulled or built`];
-    if (imageId !== null && image.id !== imageId)
-      return [`image ${reference} of ${service} has changed since the backup`];
-    return [];
-  });
 }
 
 const MAX_DIFFERENCES = 20;

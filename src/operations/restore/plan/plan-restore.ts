@@ -34,11 +34,12 @@ import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflict
 import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { evaluateForRestore } from '../deploy-restored.ts';
+import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
-import { describeGitDifferences, describeImageChanges, describeRestorePlan } from './describe-plan.ts';
+import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
 import { isStoredOutsideDocker, isTmpfsVolume, listReplacedData, listVolumesToCreate } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
+import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
 import { findReplacedVolumeConflict, findSharedDataConflict } from './shared-data.ts';
@@ -49,8 +50,8 @@ export const computeRestoreDigest = ({ lines: _lines, ...content }: RestorePlan)
   sha256(canonicalJson(content));
 
 /**
- * Changes no stack, but records an archive that it finds damaged. Throws ARCHIVE_* for a damaged or untrusted archive,
- * or the Fault of another failed check.
+ * Changes no stack, but pulls the archived images and records an archive that it finds damaged. Throws ARCHIVE_* for a
+ * damaged or untrusted archive, or the Fault of another failed check.
  */
 export async function planRestore(
   ctx: OperationContext,
@@ -143,7 +144,9 @@ export async function planRestore(
   const { writes } = await planVaultWrites(content, async (key, scope) => (await vault?.find(key, [scope])) ?? null);
   const planDeps = { ...deps, source: planSource, vault: vault && previewVault(vault, writes, deps.clock) };
   for (const { item, state } of describeSecretCopies(writes)) lines.push(`${item} ${state}`);
-  const evaluated = await evaluateForRestore(new OperationContext(planDeps), target, commit, stopped);
+  const planCtx = new OperationContext(planDeps);
+  const archivedImages = await loadArchivedImages(planCtx, synthetic, commit);
+  const evaluated = await evaluateWithImages(planCtx, target, commit, archivedImages, stopped);
   const quiesced = listQuiescedStacks(ctx).flatMap((name) => store.applied(name) ?? []);
   const conflict = findQuiescedPortConflict(
     evaluated,
@@ -218,6 +221,7 @@ export async function planRestore(
     else if (!mayChangeMounts(request)) throw unmountedPayloadFault('bind', folder.payload);
     else lines.push(`skipping archived folder ${folder.path}: the stack does not mount it`);
   }
+  await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,

@@ -94,6 +94,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
+    ...(overrides.images === 'current' ? { images: 'current' as const } : {}),
     ...collectMintExpressions(manifest, overrides),
   };
   return { synthetic, integrate, lines };

@@ -1,0 +1,41 @@
+// Decides which of the images that an archive recorded a restored service must run.
+import type { Manifest } from '../archive/manifest.ts';
+import { findObservedImage, type ObservedIndex } from '../diff/observed-index.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import type { ImagePin } from '../state/image-pin.ts';
+import { LABELS } from '../state/labels.ts';
+import { findBuildDigest, findPinnedImage, isSameReference } from './pins.ts';
+
+export interface ArchivedImages extends Pick<Manifest, 'images' | 'version'> {
+  /** Whether the request changed a variable, which may select another image on purpose. */
+  readonly hasOtherVars: boolean;
+}
+
+/** Earlier archives were written when a restore followed the tag, so their owners had no reason to keep the image. */
+const FIRST_STRICT_VERSION = 4;
+
+/** Returns undefined if the service follows its tag. The pinned image need not be on the engine. */
+export function pinArchivedImage(
+  archived: ArchivedImages,
+  desired: Desired,
+  service: DesiredService,
+  index: ObservedIndex,
+): ImagePin | undefined {
+  const recorded = archived.images.find((image) => image.service === service.name);
+  if (!recorded?.imageId) return undefined;
+  const build = findBuildDigest(desired, service);
+  // The containerd store gives a built image a digest too, which no registry knows.
+  const source = build === undefined ? { digest: recorded.digest } : { build, digest: null };
+  const pin: ImagePin = { reference: service.image, id: recorded.imageId, ...source };
+  const image = findPinnedImage(index, pin);
+  if (archived.hasOtherVars) {
+    const isSame =
+      build === undefined
+        ? isSameReference(recorded.reference, service.image)
+        : findObservedImage(index, pin.id)?.labels[LABELS.build] === build;
+    if (!isSame) return undefined;
+  }
+  if (image) return { ...pin, id: image.id };
+  const isPullable = pin.digest !== null && service.pullPolicy !== 'never';
+  return isPullable || (archived.version >= FIRST_STRICT_VERSION && service.replicas > 0) ? pin : undefined;
+}

@@ -1,0 +1,68 @@
+// Makes sure that the engine has the archived images before a restore is claimed, and describes any other image.
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { Fault } from '../../../core/fault.ts';
+import { type ArchivedImages, pinArchivedImage } from '../../../core/images/archived-images.ts';
+import { findPinnedImage } from '../../../core/images/pins.ts';
+import type { DesiredService } from '../../../core/state/desired.ts';
+import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
+import type { OperationContext } from '../../context.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+
+const PULL_TIMEOUT_MS = 30 * 60_000;
+
+/** Pulls the missing images by digest, which moves no tag. Throws IMAGE_MISSING if one cannot be obtained. */
+export async function obtainArchivedImages(
+  ctx: OperationContext,
+  { stack, resolved: { desired }, index }: EvaluatedStack,
+  archived: ArchivedImages | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  const { engine } = ctx.forStack(stack).node;
+  const pulled = new Set<string>();
+  for (const service of desired.services) {
+    const pin = archived && pinArchivedImage(archived, desired, service, index);
+    if (!pin || findPinnedImage(index, pin)) continue;
+    if (pin.build !== undefined) throw createMissingFault(service, pin, 'a new build would be a different image');
+    if (pin.digest === null) throw createMissingFault(service, pin, 'it came from no registry');
+    if (service.pullPolicy === 'never') throw createMissingFault(service, pin, 'its pull_policy is never');
+    if (pulled.has(pin.digest)) continue;
+    try {
+      const limited = AbortSignal.any([signal, AbortSignal.timeout(PULL_TIMEOUT_MS)]);
+      await engine.pull(pin.digest, limited, service.fields['platform']);
+      pulled.add(pin.digest);
+    } catch (error) {
+      const isOutage = error instanceof Fault && error.code === 'ENGINE_UNREACHABLE';
+      if (signal.aborted || isOutage) throw error;
+      throw createMissingFault(service, pin, `its pull failed (${(error as Error).message})`);
+    }
+  }
+}
+
+const createMissingFault = (service: DesiredService, pin: ImagePin, why: string): Fault =>
+  new Fault(
+    'IMAGE_MISSING',
+    `the archived image ${formatImage(pin)} of service ${service.name} is not on the engine, and ${why}; load it with \`docker load\`, or create a request with --images current to ${pin.build === undefined ? `run what ${service.image} points to now` : 'build it again'}`,
+    { data: { image: pin.digest ?? pin.id, service: service.name } },
+  );
+
+/** Lists the services that will not run their archived image, or whose tag has moved away from it. */
+export function describeImageChanges(
+  { index, images, resolved }: EvaluatedStack,
+  manifest: Manifest,
+): readonly string[] {
+  return resolved.desired.services.flatMap(({ name, image: reference }) => {
+    const recorded = manifest.images.find(({ service }) => service === name);
+    if (!recorded) return [];
+    const pin = images.pins[name];
+    const tagged = findObservedImage(index, reference);
+    const isArchived = pin && (pin.id === recorded.imageId || (pin.digest !== null && pin.digest === recorded.digest));
+    if (isArchived)
+      return tagged?.id === pin.id ? [] : [`${name} runs the archived image ${formatImage(pin)} of ${reference}`];
+    const id = pin?.id ?? tagged?.id;
+    if (id === undefined) return [`image ${reference} of ${name} is not present and will be pulled or built`];
+    return recorded.imageId === null || id === recorded.imageId
+      ? []
+      : [`image ${reference} of ${name} has changed since the backup: ${name} does NOT run the archived image`];
+  });
+}
