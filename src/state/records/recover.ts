@@ -1,12 +1,13 @@
 // The stored plan and progress of a recovery.
 
+import type { ScheduledTarget } from '../../core/archive/recover-schedule.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
 export interface RecoverStep {
   readonly stack: string;
   readonly target: string;
-  /** The targets that must be recovered first. */
+  /** The targets of its providers. */
   readonly needs: readonly string[];
   readonly restore: RestorePlan;
 }
@@ -15,7 +16,13 @@ export interface RecoverStep {
 export interface RecoverPlan {
   /** The ID of a group archive or of a single stack's archive. */
   readonly archive: string;
+  /** The steps, ordered by their integrations alone. */
   readonly layers: readonly (readonly RecoverStep[])[];
+  /**
+   * The order in which the steps run, with every kind of dependency. It is excluded from the digest, so that approvals
+   * of a plan without it stay valid. Such a plan runs in the order of `layers`.
+   */
+  readonly schedule?: readonly ScheduledTarget[];
   /** The plan's description for display. It is excluded from the digest. */
   readonly lines: readonly string[];
 }

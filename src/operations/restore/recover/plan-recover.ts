@@ -1,10 +1,9 @@
 // Plans every restore of a group recovery up front, each as if its providers had already been recovered.
-import type { ParsedArchive } from '../../../core/archive/manifest.ts';
+import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
+import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
 import type { Recover } from '../../../core/spec/kinds/request.ts';
-import type { Desired } from '../../../core/state/desired.ts';
-import type { Observed } from '../../../core/state/observed.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -14,6 +13,7 @@ import { readArchive, readArchiveGroup, requireArchiveTools } from '../../archiv
 import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { checkRestoreSpace } from '../plan/free-space.ts';
 import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
@@ -37,7 +37,15 @@ export const computeRecoverDigest = ({ archive, layers }: RecoverPlan): string =
     }),
   );
 
-export const listRecoverSteps = ({ layers }: RecoverPlan): readonly RecoverStep[] => layers.flat();
+/** Returns the steps in the order in which they run, each with all the targets that it needs. */
+export function listRecoverSteps({ layers, schedule }: RecoverPlan): readonly RecoverStep[] {
+  if (schedule === undefined) return layers.flat();
+  const steps = new Map(layers.flat().map((step) => [step.target, step]));
+  return schedule.flatMap(({ target, needs }) => {
+    const step = steps.get(target);
+    return step ? [{ ...step, needs }] : [];
+  });
+}
 
 /**
  * Changes no stack. Throws ARCHIVE_* for a damaged or untrusted archive, NOT_FOUND for a provider that is not present,
@@ -76,7 +84,8 @@ export async function planRecover(
   const providerFiles = new Map<string, SyntheticFile>();
   let { vault } = deps;
   const layers: RecoverStep[][] = [];
-  const plannedStacks: { readonly name: string; readonly resolved: { readonly desired: Desired } }[] = [];
+  const plannedMembers: RecoverMember[] = [];
+  const live = await readCurrentFleet(ctx);
   for (const layer of order) {
     const steps: RecoverStep[] = [];
     for (const node of layer) {
@@ -89,11 +98,13 @@ export async function planRecover(
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
       const plan = embedProviderFiles(planned.plan, providerFiles);
-      plannedStacks.push({ name: node.target, resolved: { desired: planned.desired } });
       steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan });
       for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
       plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
       const manifest = parsedByStack.get(node.stack)?.manifest;
+      // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
+      const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
+      plannedMembers.push({ ...node, dependsOn, desired: planned.desired });
       if (manifest && vault) {
         const values = await openVaultValues(deps, manifest, signal);
         const baseVault = vault;
@@ -105,17 +116,23 @@ export async function planRecover(
     layers.push(steps);
   }
   // Each plan was already checked against the running containers. Now check the plans against each other.
+  const plannedStacks = plannedMembers.map(({ target, desired }) => ({ name: target, resolved: { desired } }));
   const [conflict] = findClaimConflicts(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
   if (conflict) throw conflict;
-  const steps = layers.flat();
+  const scheduled = scheduleRecovery(plannedMembers);
+  const plan = { archive: request.archive, layers, schedule: scheduled.flat(), lines: [] };
+  const steps = listRecoverSteps(plan);
   const lines = [
-    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${layers.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
+    `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
     ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
   ];
-  return { kind: 'plan', plan: { archive: request.archive, layers, lines } };
+  return { kind: 'plan', plan: { ...plan, lines } };
 }
 
-const EMPTY_ENGINE: Observed = { engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images: [] };
+function listDependsOn(manifest: Manifest | undefined): readonly string[] {
+  const names = manifest?.spec['dependsOn'];
+  return Array.isArray(names) ? names.filter((name) => typeof name === 'string') : [];
+}
 
 /** Uses the integrations in the stack's manifest, or those in the group's manifest for an older archive. */
 function listEdges(

@@ -1,4 +1,4 @@
-// Restores the stacks of a group archive, providers first. A failed stack blocks only the stacks that depend on it.
+// Restores the stacks of a group archive, dependencies first. A failed stack blocks only the stacks that depend on it.
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
@@ -44,11 +44,11 @@ export async function recover(
       const { target } = step;
       if (getOutcome(target).state !== 'waits') continue;
       signal.throwIfAborted();
-      const failedProvider = step.needs.find((name) => getOutcome(name).state !== 'done');
-      if (failedProvider !== undefined) {
+      const failedDependency = step.needs.find((name) => getOutcome(name).state !== 'done');
+      if (failedDependency !== undefined) {
         updateOutcome(target, {
           state: 'blocked',
-          message: `its provider ${failedProvider} was not recovered; nothing was changed`,
+          message: `its dependency ${failedDependency} was not recovered; nothing was changed`,
         });
         continue;
       }
