@@ -12,8 +12,9 @@ import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { RemoteStore } from './remote/remote-store.ts';
-import type { S3Credentials } from './s3/s3-client.ts';
+import type { S3Credentials } from './s3/s3-credentials.ts';
 import { S3Objects } from './s3/s3-objects.ts';
+import { loadRoleCredentials, selectRole } from './s3/s3-role.ts';
 import type { SftpLogin } from './sftp/sftp-connection.ts';
 import { type HostKeys, parseKnownHosts, pinHostKey } from './sftp/sftp-host-key.ts';
 import { SftpObjects } from './sftp/sftp-objects.ts';
@@ -59,32 +60,48 @@ function openS3Objects(config: S3StoreLocation, deps: RemoteStoreDependencies): 
       pathStyle,
       ca: caFile === null ? null : () => readConfigFile(caFile, 'the S3 CA certificate'),
       credentials: () => loadS3Credentials(config, deps),
+      env: deps.env,
     },
   });
 }
 
-async function loadS3Credentials(
-  { credentials }: S3StoreLocation,
-  { secret, env, redactor }: RemoteStoreDependencies,
-): Promise<S3Credentials> {
+async function loadS3Credentials(config: S3StoreLocation, deps: RemoteStoreDependencies): Promise<S3Credentials> {
+  const credentials = await findS3Credentials(config, deps);
+  if (credentials === null) {
+    const needed = 'must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
+    throw new Fault(
+      'ARCHIVE_DENIED',
+      config.credentials.kind === 'file'
+        ? `no credentials for the S3 store: ${config.credentials.path} ${needed}`
+        : `no credentials for the S3 store: the environment ${needed} or name a role; on EC2, set \`instanceRole: true\``,
+    );
+  }
+  deps.redactor.add(credentials.secretAccessKey);
+  if (credentials.sessionToken !== undefined) deps.redactor.add(credentials.sessionToken);
+  return credentials;
+}
+
+async function findS3Credentials(
+  { credentials, region }: S3StoreLocation,
+  { secret, env }: RemoteStoreDependencies,
+): Promise<S3Credentials | null> {
   if (credentials.kind === 'refs')
     return { accessKeyId: await secret(credentials.accessKey), secretAccessKey: await secret(credentials.secretKey) };
-  const [source, variables] =
-    credentials.kind === 'env'
-      ? ['the environment', new Map(Object.entries(env))]
-      : [credentials.path, parseAssignments(await readConfigFile(credentials.path, 'the S3 credentials file', true))];
+  if (credentials.kind === 'file')
+    return readS3Variables(parseAssignments(await readConfigFile(credentials.path, 'the S3 credentials file', true)));
+  const fixed = credentials.kind === 'env' ? readS3Variables(new Map(Object.entries(env))) : null;
+  if (fixed !== null) return fixed;
+  const role = selectRole(process.env, credentials.kind === 'instance');
+  return role === null ? null : await loadRoleCredentials(role, region);
+}
+
+function readS3Variables(variables: ReadonlyMap<string, string | undefined>): S3Credentials | null {
   const getVariable = (name: string): string | undefined =>
     variables.get(name) || variables.get(name.toLowerCase()) || undefined;
   const accessKeyId = getVariable('AWS_ACCESS_KEY_ID');
   const secretAccessKey = getVariable('AWS_SECRET_ACCESS_KEY');
   const sessionToken = getVariable('AWS_SESSION_TOKEN');
-  if (accessKeyId === undefined || secretAccessKey === undefined)
-    throw new Fault(
-      'ARCHIVE_DENIED',
-      `no credentials for the S3 store: ${source} must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`,
-    );
-  redactor.add(secretAccessKey);
-  if (sessionToken !== undefined) redactor.add(sessionToken);
+  if (accessKeyId === undefined || secretAccessKey === undefined) return null;
   return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
 }
 

@@ -14,6 +14,7 @@ export interface ArchiveStoreConfig {
   readonly credentialsFile?: string;
   readonly accessKey?: string;
   readonly secretKey?: string;
+  readonly instanceRole?: boolean;
   readonly sshKeyFile?: string;
   readonly passphrase?: string;
   readonly password?: string;
@@ -31,11 +32,11 @@ export interface S3StoreLocation {
   readonly prefix: string;
   readonly pathStyle: boolean;
   readonly caFile: string | null;
-  /** `env` reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. */
+  /** `env` uses the keys or the role that the AWS_* variables name. `instance` uses the role of the EC2 instance. */
   readonly credentials:
     | { readonly kind: 'file'; readonly path: string }
     | { readonly kind: 'refs'; readonly accessKey: string; readonly secretKey: string }
-    | { readonly kind: 'env' };
+    | { readonly kind: 'env' | 'instance' };
 }
 
 export interface SftpStoreLocation {
@@ -60,7 +61,18 @@ export type StoreLocation =
 
 const KEYS_BY_KIND = {
   dir: ['directory'],
-  s3: ['url', 'bucket', 'prefix', 'region', 'pathStyle', 'caFile', 'credentialsFile', 'accessKey', 'secretKey'],
+  s3: [
+    'url',
+    'bucket',
+    'prefix',
+    'region',
+    'pathStyle',
+    'caFile',
+    'credentialsFile',
+    'accessKey',
+    'secretKey',
+    'instanceRole',
+  ],
   sftp: ['url', 'sshKeyFile', 'passphrase', 'password', 'knownHostsFile', 'hostKey'],
 } as const satisfies Record<NonNullable<ArchiveStoreConfig['kind']>, readonly (keyof ArchiveStoreConfig)[]>;
 
@@ -99,6 +111,8 @@ function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocati
     return { error: `${field}.accessKey and ${field}.secretKey must be set together` };
   if (accessKey !== undefined && credentialsFile !== undefined)
     return { error: `${field} sets both credentialsFile and accessKey: remove one` };
+  if (config.instanceRole === true && (accessKey ?? credentialsFile) !== undefined)
+    return { error: `${field} sets both instanceRole and fixed credentials: remove one` };
   return {
     kind: 's3',
     encrypt: config.encrypt ?? false,
@@ -106,14 +120,15 @@ function parseS3Config(config: ArchiveStoreConfig, field: string): S3StoreLocati
     bucket,
     region: region ?? 'us-east-1',
     prefix: prefix.replace(/^\/+|\/+$/g, ''),
-    pathStyle: config.pathStyle ?? url !== undefined,
+    // In the host name, a bucket with dots would not match the server's wildcard certificate.
+    pathStyle: config.pathStyle ?? (url !== undefined || bucket.includes('.')),
     caFile: config.caFile ?? null,
     credentials:
       credentialsFile !== undefined
         ? { kind: 'file', path: credentialsFile }
         : accessKey !== undefined && secretKey !== undefined
           ? { kind: 'refs', accessKey, secretKey }
-          : { kind: 'env' },
+          : { kind: config.instanceRole === true ? 'instance' : 'env' },
   };
 }
 

@@ -1,16 +1,15 @@
 // Creates the AWS SDK client for an S3 archive store. The SDK is large, so it is imported on first use.
 import type { S3Client } from '@aws-sdk/client-s3';
+import { cacheCredentials, type S3Credentials } from './s3-credentials.ts';
+import { createProxyOptions, type Environment } from './s3-proxy.ts';
 
-const CREDENTIALS_CACHE_MS = 60_000;
 const AGENT_OPTIONS = { keepAlive: true, maxSockets: 16 };
 
-export type S3Sdk = typeof import('@aws-sdk/client-s3');
+const discard = (): void => {};
+/** The SDK's default logger prints to the console, for example when requests queue for a socket. */
+export const SILENT_LOGGER = { debug: discard, info: discard, warn: discard, error: discard };
 
-export interface S3Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
-}
+export type S3Sdk = typeof import('@aws-sdk/client-s3');
 
 export interface S3Config {
   /** The server's URL, or null for the AWS endpoint of `region`. */
@@ -23,8 +22,10 @@ export interface S3Config {
   readonly pathStyle: boolean;
   /** Loads PEM certificates to trust instead of the system's. It is called once. */
   readonly ca: (() => Promise<string>) | null;
-  /** Called again after a minute, so that rotated credentials take effect. */
+  /** Called again before the credentials expire, or after a minute if they never do. */
   readonly credentials: () => Promise<S3Credentials>;
+  /** The source of the proxy variables. Without it, the connection is direct. */
+  readonly env?: Environment;
 }
 
 export interface LoadedS3Client {
@@ -36,13 +37,15 @@ export async function loadS3Client(config: S3Config): Promise<LoadedS3Client> {
   const endpoint = resolveEndpoint(config);
   const tls = endpoint.protocol === 'https:' && config.ca !== null ? { ca: await config.ca() } : {};
   const sdk = await import('@aws-sdk/client-s3');
-  const discard = (): void => {};
+  const agent = { ...AGENT_OPTIONS, ...createProxyOptions(new URL(formatS3Url(config)), config.env ?? {}) };
+  const getCredentials = cacheCredentials(config.credentials);
   // The SDK fills in omitted options from AWS_* variables, ~/.aws and the instance metadata service. They are all set
-  // here, so that windlass.yaml alone decides where requests go and how they are signed.
+  // here, so that only `config` decides where requests go and how they are signed.
   const client = new sdk.S3Client({
     endpoint: endpoint.href.replace(/\/$/, ''),
     region: config.region,
-    credentials: cacheCredentials(config.credentials),
+    // The SDK keeps credentials until they expire. Marking them as expired makes it ask the cache for every request.
+    credentials: async () => ({ ...(await getCredentials()), expiration: new Date(0) }),
     forcePathStyle: config.pathStyle,
     defaultsMode: 'standard',
     authSchemePreference: ['sigv4'],
@@ -61,11 +64,10 @@ export async function loadS3Client(config: S3Config): Promise<LoadedS3Client> {
     responseChecksumValidation: 'WHEN_REQUIRED',
     expectContinueHeader: false,
     requestHandler: {
-      httpAgent: AGENT_OPTIONS,
-      httpsAgent: { ...AGENT_OPTIONS, ...tls },
+      httpAgent: agent,
+      httpsAgent: { ...agent, ...tls },
       socketTimeout: 0,
-      // The default logger prints to the console when requests queue for a socket, which is normal here.
-      logger: { debug: discard, info: discard, warn: discard, error: discard },
+      logger: SILENT_LOGGER,
     },
   });
   return { sdk, client };
@@ -82,13 +84,3 @@ export function formatS3Url(config: S3Config): string {
 
 const resolveEndpoint = ({ endpoint, region }: S3Config): URL =>
   new URL(endpoint ?? `https://s3.${region}.amazonaws.com`);
-
-function cacheCredentials(load: S3Config['credentials']): () => Promise<S3Credentials & { readonly expiration: Date }> {
-  let cached: { readonly credentials: S3Credentials; readonly loadedMs: number } | null = null;
-  return async () => {
-    if (cached === null || performance.now() - cached.loadedMs > CREDENTIALS_CACHE_MS)
-      cached = { credentials: await load(), loadedMs: performance.now() };
-    // The SDK keeps credentials until they expire. Marking them as expired makes it ask this cache for every request.
-    return { ...cached.credentials, expiration: new Date(0) };
-  };
-}

@@ -58,7 +58,7 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
   if (NO_SPACE_CODES.has(code) || status === 507) return new Fault('ARCHIVE_NO_SPACE', `${summary}: ${detail}`);
   // The SDK names its error InternalError when a copy or a multipart completion ends with an empty body.
   if (TRANSIENT_CODES.has(code || name) || TRANSIENT_STATUSES.has(status)) return new TransientError(detail);
-  if (status === 401 || status === 403) {
+  if (status === 401 || status === 403 || status === 407) {
     const help = code === 'RequestTimeTooSkewed' ? "; check this host's clock" : '';
     return new Fault('ARCHIVE_DENIED', `${summary}: ${detail}${help}`);
   }
@@ -70,10 +70,12 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
   return new S3ResponseFault(`${summary}: ${detail}`, status, code);
 }
 
-/** Treats every network failure as transient, except an abort and a certificate error, which a retry cannot fix. */
+/** Treats every network failure as transient, except an abort, a certificate error and a proxy's refusal. */
 export function mapS3NetworkError(error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return signal.reason instanceof Error ? signal.reason : error;
-  const { code, message } = error as NodeJS.ErrnoException;
+  const { code, message, statusCode } = error as NodeJS.ErrnoException & { readonly statusCode?: number };
+  if (code === 'ERR_PROXY_TUNNEL' && (statusCode === 403 || statusCode === 407))
+    return new Fault('ARCHIVE_DENIED', `the proxy refused the connection to the S3 server with status ${statusCode}`);
   if (/^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_|ERR_SSL)/.test(code ?? ''))
     return new Fault('ARCHIVE_DENIED', `the certificate of the S3 server is not trusted: ${message}`, { cause: error });
   return new TransientError(message || String(code), { cause: error });

@@ -3,7 +3,7 @@ import { type S3Connection, withContentMd5 } from './s3-connection.ts';
 import { readS3ObjectSize } from './s3-download.ts';
 import { hasS3Code } from './s3-errors.ts';
 
-/** S3 allows this many parts per upload. All but the last must have at least 5 MiB. */
+/** S3 allows this many parts per upload. All but the last must have at least 5 MiB, and on R2 the same size. */
 export const MAX_S3_PARTS = 10_000;
 
 /** Parts must be added one at a time, in order. */
@@ -39,13 +39,13 @@ export class MultipartUpload {
     this.#recordPart(ETag, bytes.length);
   }
 
-  /** Appends the next `sizeBytes` of the object `sourceKey`. */
-  async copyPart(sourceKey: string, sizeBytes: number): Promise<void> {
+  /** Appends a range of the object `sourceKey`. */
+  async copyPart(sourceKey: string, offset: number, sizeBytes: number): Promise<void> {
     const input = {
       ...this.#target,
       PartNumber: this.#nextPartNumber(),
       CopySource: formatCopySource(this.#s3, sourceKey),
-      CopySourceRange: `bytes=${this.#sizeBytes}-${this.#sizeBytes + sizeBytes - 1}`,
+      CopySourceRange: `bytes=${offset}-${offset + sizeBytes - 1}`,
     };
     const summary = `cannot copy ${sourceKey} to ${this.#key}`;
     const options = { signal: this.#signal, isCopy: true };
@@ -84,22 +84,33 @@ export class MultipartUpload {
   }
 }
 
-/** Prefers a single request, which every server supports. A large object is copied in parts to meet the deadline. */
-export async function copyS3Object(
+export interface S3Segment {
+  readonly key: string;
+  readonly sizeBytes: number;
+}
+
+/**
+ * Joins the segments into one object. The size of each but the last must be a multiple of `partBytes`. It prefers a
+ * single request, which every server supports. A large object is copied in parts to meet the deadline.
+ */
+export async function joinS3Segments(
   s3: S3Connection,
-  copy: { readonly from: string; readonly to: string; readonly sizeBytes: number; readonly partBytes: number },
+  copy: { readonly segments: readonly S3Segment[]; readonly to: string; readonly partBytes: number },
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { from, to, sizeBytes, partBytes } = copy;
-  if (sizeBytes <= 2 * partBytes) {
+  const { segments, to, partBytes } = copy;
+  const [first] = segments;
+  if (segments.length === 1 && first !== undefined && first.sizeBytes <= 2 * partBytes) {
+    const { key: from, sizeBytes } = first;
     const input = { ...s3.locate(to), CopySource: formatCopySource(s3, from) };
     await s3.send(`cannot copy ${from} to ${to}`, (sdk) => new sdk.CopyObjectCommand(input), { signal, isCopy: true });
     return await assertStoredSize(s3, to, sizeBytes);
   }
   const upload = await MultipartUpload.start(s3, to, signal);
   try {
-    for (let offset = 0; offset < sizeBytes; offset += partBytes)
-      await upload.copyPart(from, Math.min(partBytes, sizeBytes - offset));
+    for (const { key, sizeBytes } of segments)
+      for (let offset = 0; offset < sizeBytes; offset += partBytes)
+        await upload.copyPart(key, offset, Math.min(partBytes, sizeBytes - offset));
     await upload.complete();
   } catch (error) {
     // A failed abort must not hide the cause. Garbage collection aborts the upload later.

@@ -14,6 +14,8 @@ import { S3Upload } from './s3-upload.ts';
 const MIB = 1024 * 1024;
 const PART_BYTES = 16 * MIB;
 const COPY_PART_BYTES = 512 * MIB;
+/** 8,192 parts, which is below the limit of 10,000. */
+const SEGMENT_BYTES = 128 * 1024 * MIB;
 /** Upload deadlines allow for an uplink as slow as 128 KiB/s. */
 const SLOWEST_BYTES_PER_MS = (128 * 1024) / 1000;
 const IDLE_MS = 60_000;
@@ -24,6 +26,7 @@ export interface S3ObjectsOptions {
   readonly retry?: RemoteRetryPolicy;
   readonly partBytes?: number;
   readonly copyPartBytes?: number;
+  readonly segmentBytes?: number;
   readonly idleMs?: number;
   readonly maxKeys?: number;
   readonly slowestBytesPerMs?: number;
@@ -88,6 +91,7 @@ export class S3Objects implements RemoteObjects {
       signal,
       partBytes: this.#options.partBytes ?? PART_BYTES,
       copyPartBytes: this.#options.copyPartBytes ?? COPY_PART_BYTES,
+      segmentBytes: this.#options.segmentBytes ?? SEGMENT_BYTES,
       putSmallBlob: (key, bytes) => this.#putSmallBlob(key, bytes, signal),
       remove: (key) => this.remove(key),
     });

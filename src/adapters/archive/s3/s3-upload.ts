@@ -1,13 +1,10 @@
 // Streams a blob to S3 in constant memory. A blob's key is its digest, so a large blob whose digest is not known in
-// advance is uploaded to a temporary key and then copied.
+// advance is uploaded to temporary objects, called segments, and then copied. Cloudflare R2 requires equal parts,
+// so an upload that nears the part limit continues in a new segment instead of using larger parts.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import type { Upload } from '../remote/remote-objects.ts';
 import type { S3Connection } from './s3-connection.ts';
-import { copyS3Object, MAX_S3_PARTS, MultipartUpload } from './s3-multipart.ts';
-
-/** An upload of unknown size switches to larger parts after this many, to get further within S3's part limit. */
-const MAX_SMALL_PARTS = 5_000;
-const LARGE_PART_BYTES = 64 * 1024 * 1024;
+import { joinS3Segments, MAX_S3_PARTS, MultipartUpload, type S3Segment } from './s3-multipart.ts';
 
 interface S3UploadOptions {
   readonly s3: S3Connection;
@@ -16,6 +13,8 @@ interface S3UploadOptions {
   readonly target: { readonly key: string; readonly expected: BlobRef } | null;
   readonly partBytes: number;
   readonly copyPartBytes: number;
+  /** A multiple of both part sizes. */
+  readonly segmentBytes: number;
   readonly signal: AbortSignal | undefined;
   /** Stores a blob that fits in one part, and therefore needs no multipart upload. */
   putSmallBlob(key: string, bytes: Uint8Array): Promise<void>;
@@ -25,13 +24,14 @@ interface S3UploadOptions {
 export class S3Upload implements Upload {
   readonly #options: S3UploadOptions;
   #partBytes: number;
-  #partCount = 0;
   #chunks: Uint8Array[] = [];
   #bufferedBytes = 0;
   #multipart: MultipartUpload | null = null;
   /** One part is sent while the next one is filled. */
   #sending: Promise<void> = Promise.resolve();
-  #hasTempObject = false;
+  /** The bytes that were passed to the current multipart upload. */
+  #sentBytes = 0;
+  readonly #segments: S3Segment[] = [];
 
   constructor(options: S3UploadOptions) {
     this.#options = options;
@@ -52,25 +52,38 @@ export class S3Upload implements Upload {
   }
 
   async commit(key: string): Promise<void> {
-    const { s3, tempKey, target, copyPartBytes, signal } = this.#options;
+    const { s3, target, copyPartBytes, signal } = this.#options;
     if (this.#multipart === null) return await this.#options.putSmallBlob(key, this.#takeBuffer());
     await this.#sendPart();
-    await this.#sending;
-    const sizeBytes = await this.#multipart.complete();
-    this.#multipart = null;
+    await this.#completeMultipart();
     if (target !== null) return;
-    this.#hasTempObject = true;
-    await copyS3Object(s3, { from: tempKey, to: key, sizeBytes, partBytes: copyPartBytes }, signal);
-    // The blob is stored. If the temporary object cannot be removed now, garbage collection removes it later.
-    await this.#options.remove(tempKey).catch(() => false);
-    this.#hasTempObject = false;
+    await joinS3Segments(s3, { segments: this.#segments, to: key, partBytes: copyPartBytes }, signal);
+    // The blob is stored. If the segments cannot be removed now, garbage collection removes them later.
+    await this.#removeSegments().catch(() => {});
   }
 
   async discard(): Promise<void> {
     this.#chunks = [];
     await Promise.allSettled([this.#sending]);
     await this.#multipart?.abort();
-    if (this.#hasTempObject) await this.#options.remove(this.#options.tempKey);
+    await this.#removeSegments();
+  }
+
+  async #removeSegments(): Promise<void> {
+    for (const { key } of this.#segments.splice(0)) await this.#options.remove(key);
+  }
+
+  get #segmentKey(): string {
+    const { tempKey } = this.#options;
+    return this.#segments.length === 0 ? tempKey : `${tempKey}.${this.#segments.length}`;
+  }
+
+  async #completeMultipart(): Promise<void> {
+    await this.#sending;
+    await this.#multipart?.complete();
+    if (this.#options.target === null) this.#segments.push({ key: this.#segmentKey, sizeBytes: this.#sentBytes });
+    this.#multipart = null;
+    this.#sentBytes = 0;
   }
 
   #takeBuffer(): Uint8Array {
@@ -81,15 +94,14 @@ export class S3Upload implements Upload {
   }
 
   async #sendPart(): Promise<void> {
-    const { s3, tempKey, target, signal } = this.#options;
+    const { s3, target, segmentBytes, signal } = this.#options;
     const bytes = this.#takeBuffer();
     await this.#sending;
-    this.#multipart ??= await MultipartUpload.start(s3, target?.key ?? tempKey, signal);
+    if (target === null && this.#sentBytes >= segmentBytes) await this.#completeMultipart();
+    this.#multipart ??= await MultipartUpload.start(s3, target?.key ?? this.#segmentKey, signal);
     this.#sending = this.#multipart.uploadPart(bytes);
     // A failure is thrown when the next part or the commit awaits this promise.
     this.#sending.catch(() => {});
-    this.#partCount += 1;
-    if (target === null && this.#partCount === MAX_SMALL_PARTS)
-      this.#partBytes = Math.max(this.#partBytes, LARGE_PART_BYTES);
+    this.#sentBytes += bytes.length;
   }
 }

@@ -192,12 +192,21 @@ const storeFields = {
   ),
   region: Type.Optional(Type.String({ pattern: '^[A-Za-z0-9-]{1,64}$', description: 'the region of the bucket' })),
   pathStyle: Type.Optional(
-    Type.Boolean({ description: 'whether to use path-style bucket addressing; the default is true if `url` is set' }),
+    Type.Boolean({
+      description:
+        'whether to use path-style bucket addressing; the default is true if `url` is set or `bucket` contains a dot',
+    }),
   ),
   caFile: Type.Optional(Path),
   credentialsFile: Type.Optional(Path),
   accessKey: Type.Optional(SecretRef),
   secretKey: Type.Optional(SecretRef),
+  instanceRole: Type.Optional(
+    Type.Boolean({
+      description: 'whether to get the S3 credentials from the role of the EC2 instance',
+      default: false,
+    }),
+  ),
   sshKeyFile: Type.Optional(Path),
   passphrase: Type.Optional(SecretRef),
   password: Type.Optional(SecretRef),
