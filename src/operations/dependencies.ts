@@ -31,6 +31,8 @@ export interface Settings {
   readonly nodes: Readonly<Record<string, NodeFacts>>;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
+  /** The host folders in which backups may read and restores may write. Default: none. */
+  readonly hostRoots?: readonly string[];
   /** Identifies this host and process as the owner of a lease. Lock errors show it. */
   readonly owner: string;
   /** Whether the process that owns a lease is known to have exited. This is always false for another host. */

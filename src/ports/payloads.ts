@@ -5,7 +5,9 @@ import type { PayloadRecord } from '../core/archive/payload.ts';
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
   | { readonly kind: 'volume'; readonly name: string }
-  | { readonly kind: 'folder'; readonly path: string; readonly within: string };
+  | { readonly kind: 'folder'; readonly path: string; readonly within: string }
+  /** It is read as a folder that holds only this file, and is restored as such a folder. */
+  | { readonly kind: 'file'; readonly path: string; readonly within: string };
 
 /** The volume or folder that a write creates. It is removed if the write fails. */
 export type PayloadTarget =

@@ -15,6 +15,17 @@ export async function locateFolder(path: string, within: string): Promise<Payloa
   return { kind: 'folder', path: realPath };
 }
 
+/** Resolves a regular file, which must not be a symlink and must be inside `within`. */
+export async function locateFile(path: string, within: string): Promise<PayloadLocation> {
+  const stats = await lstat(path).catch(() => null);
+  if (!stats?.isFile())
+    throw new Fault('PAYLOAD_MISSING', `the file ${path} ${stats ? 'is not a regular file' : 'does not exist'}`, {
+      data: { path },
+    });
+  const realPath = await resolveWithin(path, within);
+  return { kind: 'folder', path: dirname(realPath), file: basename(realPath) };
+}
+
 export async function resolveWithin(path: string, within: string): Promise<string> {
   const parent = await realpath(dirname(path)).catch(() => null);
   const root = await realpath(within).catch(() => null);

@@ -19,7 +19,7 @@ import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
 import { inspectDisk } from './disk-space.ts';
-import { locateFolder, resolveWithin } from './folder-location.ts';
+import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
@@ -61,17 +61,23 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const { programs, helperImage, owner = '' } = options;
   const env = buildDockerEnvironment(environment, host);
   const { stallMs = STALL_TIMEOUT_MS } = options;
+  const isRoot = options.isRoot ?? process.getuid?.() === 0;
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
     'host-path': openHostPathTransport({
       programs,
       client,
-      isRoot: options.isRoot ?? process.getuid?.() === 0,
+      isRoot,
       stallMs,
     }),
     'helper-container': openHelperContainerTransport({ programs, client, env, image: helperImage, owner, stallMs }),
     'engine-api': openEngineApiTransport({ programs, client, env, image: helperImage, owner, stallMs }),
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
+  // It comes last, because a helper container can also access the files of other users.
+  const unprivileged =
+    isRoot || !transports.includes(transportsByKind['host-path'])
+      ? []
+      : [openHostPathTransport({ programs, client, isRoot, isUnprivileged: true, stallMs })];
 
   async function selectTransport(
     location: PayloadLocation,
@@ -80,7 +86,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     onStall?: (message: string) => void,
   ): Promise<PayloadTransport> {
     const obstacles: string[] = [];
-    for (const transport of transports) {
+    for (const transport of location.kind === 'folder' ? [...transports, ...unprivileged] : transports) {
       const checking = transport.findObstacle(location, { signal, excludes });
       const obstacle = await withStallTimeout(
         checking,
@@ -121,7 +127,11 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     const { location, createdAt } = isVolume
       ? await locateVolume(source.name, signal)
       : {
-          location: await withFolderTimeout(locateFolder(source.path, source.within), source.path, onStall),
+          location: await withFolderTimeout(
+            (source.kind === 'file' ? locateFile : locateFolder)(source.path, source.within),
+            source.path,
+            onStall,
+          ),
           createdAt: '',
         };
     const transport = await selectTransport(location, exclude.length > 0, signal, onStall);
@@ -174,10 +184,9 @@ export function openPayloads(options: PayloadsOptions): Payloads {
    */
   async function checkBlob(
     open: () => AsyncIterable<Uint8Array>,
-    target: PayloadTarget,
     { signal, expected }: WritePayloadOptions,
   ): Promise<TarSummary> {
-    const meter = new TarMeter({ onEntry: createEntryValidator(target), fingerprint: true });
+    const meter = new TarMeter({ onEntry: createEntryValidator(), fingerprint: true });
     const checked = meter.through(decodeBlob(untilAborted(open(), signal), expected));
     for await (const _ of checked);
     const { summary, plainDigest, plainBytes } = meter.end();
@@ -201,11 +210,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
 
   async function* streamValidatedTar(
     open: () => AsyncIterable<Uint8Array>,
-    target: PayloadTarget,
     { signal, expected }: WritePayloadOptions,
   ): AsyncGenerator<Buffer> {
     // Validate each chunk again before tar receives it, because the blob may have changed since the first pass.
-    const meter = new TarMeter({ onEntry: createEntryValidator(target) });
+    const meter = new TarMeter({ onEntry: createEntryValidator() });
     yield* meter.through(decodeBlob(untilAborted(open(), signal), expected));
     if (meter.end().plainDigest !== expected.plainDigest) {
       throw new Fault('PAYLOAD_CORRUPT', 'the stored payload changed while it was being restored', {
@@ -230,7 +238,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     let undo: (() => Promise<void>) | null = null;
     try {
       if (signal.aborted) throw toAbortFault(signal);
-      const summary = await checkBlob(open, target, writeOptions);
+      const summary = await checkBlob(open, writeOptions);
       undo = await createTarget(target, signal);
       const location =
         target.kind === 'volume'
@@ -247,7 +255,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       }
       writeOptions.assertOwnership?.();
       const hasTrustedAttributes = summary.holds.trustedAttributes;
-      const bytes = streamValidatedTar(open, target, writeOptions);
+      const bytes = streamValidatedTar(open, writeOptions);
       await transport.write(location, bytes, { signal, root: summary.root, hasTrustedAttributes });
       const restored = await summarizeTarget(transport, location, signal);
       const fingerprint = (listing: TarSummary): string => listing.fingerprint?.[transport.fidelity] ?? '';
@@ -343,10 +351,19 @@ async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSig
 function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
   if (signal.aborted) return toAbortFault(signal);
   const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
+  if (error instanceof Fault && error.code === 'PAYLOAD_FAILED' && lacksPermission(error.data['complaints']))
+    return new Fault(error.code, error.message, {
+      data: { ...error.data, cure: 'run Windlass as root, or set `archives.helperImage` in windlass.yaml' },
+    });
   if (error instanceof Fault || !isSystemError) return error;
   const { code } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   return new Fault(isFull ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED', error.message, { cause: error });
 }
+
+const lacksPermission = (complaints: unknown): boolean =>
+  process.getuid?.() !== 0 &&
+  Array.isArray(complaints) &&
+  complaints.some((line) => /: (?:Permission denied|Operation not permitted)$/.test(String(line)));
 
 const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -8,7 +8,12 @@ import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from '
 
 export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
 
-export function buildTarCreateArguments(directory: string, exclude: readonly string[]): readonly string[] {
+/** With `file`, the tar holds only the directory's own entry and that file. */
+export function buildTarCreateArguments(
+  directory: string,
+  exclude: readonly string[],
+  file?: string,
+): readonly string[] {
   return [
     '--create',
     '--file=-',
@@ -27,7 +32,7 @@ export function buildTarCreateArguments(directory: string, exclude: readonly str
     '--wildcards',
     '--no-wildcards-match-slash',
     ...exclude.map((pattern) => `--exclude=./${pattern.replace(/^(?:\.?\/)+/, '').replace(/\/+$/, '')}`),
-    '.',
+    ...(file === undefined ? ['.'] : ['--no-recursion', '--no-unquote', '.', `./${file}`]),
   ];
 }
 

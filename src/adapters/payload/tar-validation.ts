@@ -1,9 +1,9 @@
 // Measures the tar stream of a payload, and rejects unsafe entries and excess data.
 import { createHash } from 'node:crypto';
 import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/tar-listing.ts';
-import { ENTRY_LIMITS, EntryValidator, isEscapingSymlink } from '../../core/archive/validate-entries.ts';
+import { ENTRY_LIMITS, EntryValidator } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
-import type { PayloadSource, PayloadTarget, WritePayloadOptions } from '../../ports/payloads.ts';
+import type { PayloadSource, WritePayloadOptions } from '../../ports/payloads.ts';
 import { decompressZstd, payloadTooLargeFault } from './zstd-stream.ts';
 
 /** Returns the uncompressed tar, limited to the size that the manifest records. */
@@ -48,9 +48,9 @@ export class TarMeter {
   }
 }
 
-/** Symlinks in a project folder must stay inside it, because Compose follows them on the host. */
-export function createEntryValidator(target: PayloadTarget): (entry: TarEntry) => void {
-  const check = new EntryValidator({ ...ENTRY_LIMITS, symlinks: target.kind === 'volume' ? 'leaf' : 'inside' });
+/** A symlink may point anywhere, because extraction never follows one. */
+export function createEntryValidator(): (entry: TarEntry) => void {
+  const check = new EntryValidator(ENTRY_LIMITS);
   return (entry) => {
     const violation = check.add(entry);
     if (violation === null) return;
@@ -61,24 +61,12 @@ export function createEntryValidator(target: PayloadTarget): (entry: TarEntry) =
 }
 
 /** Fails the backup on an entry that a restore would reject, instead of producing an unusable archive. */
-export function assertRestorable(entry: TarEntry, source: PayloadSource): void {
-  const { path, type } = entry;
-  const { kind } = source;
-  const sourceName = kind === 'volume' ? `the volume ${source.name}` : source.path;
-  const reject = (description: string, alternatives = ''): never => {
-    const exclude = 'add it to `backup.exclude` of the stack';
-    throw new Fault(
-      'PAYLOAD_FAILED',
-      `cannot back up ${sourceName}: ${path} is ${description}, which cannot be restored; ${alternatives}${exclude}`,
-      {
-        data: { path },
-      },
-    );
-  };
-  if (type === 'character-device' || type === 'block-device') reject('a device node');
-  if (kind === 'folder' && isEscapingSymlink(entry))
-    reject(
-      'a symlink that points outside the folder',
-      'keep the data in a volume, point the link inside the folder, or ',
-    );
+export function assertRestorable({ path, type }: TarEntry, source: PayloadSource): void {
+  if (type !== 'character-device' && type !== 'block-device') return;
+  const sourceName = source.kind === 'volume' ? `the volume ${source.name}` : source.path;
+  throw new Fault(
+    'PAYLOAD_FAILED',
+    `cannot back up ${sourceName}: ${path} is a device node, which cannot be restored; add it to \`backup.exclude\` of the stack`,
+    { data: { path } },
+  );
 }

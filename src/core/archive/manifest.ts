@@ -5,14 +5,15 @@ import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
 import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
+import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
 import type { PayloadRecord, ResticLocation } from './payload.ts';
 import { checkArchivePath } from './safe-path.ts';
 import { findSchemaError } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
-/** Version 2 adds restic payloads and version 3 adds `requestedPorts`. A backup writes the lowest version that fits. */
-export const MANIFEST_VERSION = 3;
+/** Version 2 adds restic payloads, 3 adds `requestedPorts`, and 4 adds `mounts` and more kinds of payload. */
+export const MANIFEST_VERSION = 4;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -38,8 +39,15 @@ export type FileRecord = Static<typeof FileRecord>;
 
 const Payload = Type.Object(
   {
-    kind: oneOf(['volume', 'bind', 'file']),
+    kind: oneOf(['volume', 'bind', 'file', 'host', 'anonymous']),
     name: Path,
+    file: Type.Optional(Type.String({ pattern: '^(?!\\.\\.?$)[^/\\u0000]{1,255}$' })),
+    anonymous: Type.Optional(Type.Object({ service: Service, target: Path }, strict)),
+    undeclared: Type.Optional(Type.Literal(true)),
+    exclude: Type.Optional(Type.Array(Type.String(), { maxItems: 100_000 })),
+    live: Type.Optional(
+      Type.Object({ services: Type.Array(Service, { maxItems: 10_000 }), changedFiles: Count }, strict),
+    ),
     format: oneOf(['tar+zstd', 'raw+zstd', 'tar']),
     plainDigest: Digest,
     plainBytes: Bytes,
@@ -49,6 +57,20 @@ const Payload = Type.Object(
     root: orNull(Type.Object({ uid: Id, gid: Id, mode: Mode }, strict)),
     way: oneOf(['host-path', 'helper-container', 'engine-api', 'memory']),
     notCaptured: Type.Array(Text),
+  },
+  strict,
+);
+
+const Mount = Type.Object(
+  {
+    service: Service,
+    target: Path,
+    type: oneOf(MOUNT_TYPES),
+    source: Path,
+    status: oneOf(COVERAGE_STATUSES),
+    reason: Line,
+    detail: Type.String(),
+    help: Type.Optional(Type.String()),
   },
   strict,
 );
@@ -164,6 +186,15 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
+  /** How the backup treated each writable mount. */
+  mounts: Type.Optional(Type.Array(Mount, { maxItems: 100_000 })),
+  /** The keys of the external volumes that the stack, being a copy, had replaced with its own. */
+  privateVolumes: Type.Optional(Type.Array(Line, { maxItems: 10_000 })),
+  dataCreatedAt: Type.Optional(
+    mapOf({ type: 'string' }, Line, 'when the volume or folder of each payload was created, by `KIND NAME`'),
+  ),
+  /** The archive that was last restored into the stack. */
+  restoredFrom: Type.Optional(Digest),
   requestedPorts: Type.Optional(
     mapOf(
       Service,
@@ -390,12 +421,13 @@ function findArchiveError(manifest: Manifest): string | null {
     sizes.set(digest, sizeBytes);
   }
   const names = new Set<string>();
-  for (const { kind, name, format, blob, plainDigest, plainBytes, restic } of manifest.payloads) {
+  for (const payload of manifest.payloads) {
+    const { kind, name, format, blob, plainDigest, plainBytes, restic } = payload;
     if (names.has(`${kind} ${name}`)) return `lists payload ${JSON.stringify(name)} twice`;
     names.add(`${kind} ${name}`);
-    // `.` is the project folder itself.
-    if (kind !== 'volume' && name !== '.' && checkArchivePath(name) !== null)
-      return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
+    if (!hasSafeName(payload)) return `has a payload with an unsafe path: ${JSON.stringify(name)}`;
+    if (payload.file !== undefined && ((kind !== 'file' && kind !== 'host') || payload.entries.count !== 2))
+      return `has a payload that is not a single file: ${JSON.stringify(name)}`;
     if (format === 'tar' && manifest.version < 2)
       return `has a payload format that its version does not support: ${JSON.stringify(name)}`;
     if (format === 'tar' && (blob.digest !== plainDigest || blob.sizeBytes !== plainBytes))
@@ -418,6 +450,14 @@ function findArchiveError(manifest: Manifest): string | null {
       if (checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
   if (manifest.vault.keys.length > 0 && manifest.vault.sealed === null) return 'lists vault keys without their values';
   return null;
+}
+
+function hasSafeName({ kind, name, anonymous }: PayloadRecord): boolean {
+  if (kind === 'volume') return true;
+  if (kind === 'anonymous') return anonymous?.target.startsWith('/') === true;
+  if (kind === 'host') return /^(?:\/(?!\.\.?(?:\/|$))[^/]+)+$/.test(name);
+  // `.` is the project folder itself.
+  return name === '.' || checkArchivePath(name) === null;
 }
 
 function findFileError(files: readonly FileRecord[]): string | null {

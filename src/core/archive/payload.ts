@@ -9,8 +9,20 @@ export interface ResticLocation {
 }
 
 export interface PayloadRecord {
-  readonly kind: 'volume' | 'bind' | 'file';
+  /** `bind` is a folder and `file` a single file, of the project or the overlay. `host` is either, anywhere else. */
+  readonly kind: 'volume' | 'bind' | 'file' | 'host' | 'anonymous';
+  /** A volume's key, a path in the stack's tree, an absolute host path, or `SERVICE:TARGET` of an anonymous volume. */
   readonly name: string;
+  /** Set for a single file: the name of the only entry below the tar's root. */
+  readonly file?: string;
+  /** Where an anonymous volume is mounted. */
+  readonly anonymous?: { readonly service: string; readonly target: string };
+  /** No mount of the archived revision names the data: a failed deploy added it, or it is behind a committed link. */
+  readonly undeclared?: true;
+  /** The globs of the paths inside the data that the backup left out. */
+  readonly exclude?: readonly string[];
+  /** Set if writers kept running during the read, with the number of files that changed meanwhile. */
+  readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
   /** The blob's format. `tar` is uncompressed. */
   readonly format: 'tar+zstd' | 'raw+zstd' | 'tar';
   /** The SHA-256 of the uncompressed tar stream, in hex. */

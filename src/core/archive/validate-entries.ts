@@ -20,19 +20,12 @@ export interface EntryLimits {
   readonly maxEntries: number;
   readonly maxFileBytes: number;
   readonly maxTotalBytes: number;
-  /**
-   * `leaf` allows any symlink target, because extraction never follows links and container data often has links that
-   * only resolve inside the container. `inside` requires targets to stay in the tree; use it for trees that the host
-   * reads.
-   */
-  readonly symlinks: 'leaf' | 'inside';
 }
 
 export const ENTRY_LIMITS: EntryLimits = {
   maxEntries: 20_000_000,
   maxFileBytes: 64 * 1024 ** 4,
   maxTotalBytes: 256 * 1024 ** 4,
-  symlinks: 'leaf',
 };
 
 export const ENTRY_CODES = {
@@ -113,7 +106,7 @@ export class EntryValidator {
     const known = this.#kinds.get(normalized);
     // An earlier entry is inside this path, so the path must be a directory.
     if (known === 'directory' && kind !== 'directory') return 'ENTRY_DUPLICATE';
-    const linkError = this.#checkLink(normalized, kind, target);
+    const linkError = this.#checkLink(kind, target);
     if (linkError !== null) return linkError;
     this.#explicitPaths.add(normalized);
     this.#kinds.set(normalized, kind);
@@ -138,7 +131,7 @@ export class EntryValidator {
     }
   }
 
-  #checkLink(normalized: string, kind: ExtractableType, target: string | null): EntryCode | null {
+  #checkLink(kind: ExtractableType, target: string | null): EntryCode | null {
     if (kind === 'hardlink') {
       const pathError = checkArchivePath(target ?? '');
       if (pathError === 'absolute' || pathError === 'parent') return 'ENTRY_LINK_ESCAPE';
@@ -150,25 +143,9 @@ export class EntryValidator {
     }
     if (kind !== 'symlink') return null;
     if (target === null || target === '') return 'ENTRY_LINK_DANGLING';
-    if (this.#limits.symlinks === 'leaf') return null;
-    return escapesRoot(normalized, target) ? 'ENTRY_LINK_ESCAPE' : null;
+    // Any target is safe: no entry may lie below a link, and links often resolve only inside a container.
+    return null;
   }
-}
-
-/** Returns true for a symlink that the `inside` policy rejects. */
-export const isEscapingSymlink = ({ path, type, linkTarget }: ArchiveEntry): boolean =>
-  type === 'symlink' && linkTarget !== null && escapesRoot(normalizeArchivePath(path), linkTarget);
-
-/** Checks the target lexically by counting `..` segments. Other links are not resolved. */
-function escapesRoot(link: string, target: string): boolean {
-  if (target.startsWith('/')) return true;
-  let depth = link.split('/').length - 1;
-  for (const part of target.split('/')) {
-    if (part === '' || part === '.') continue;
-    depth += part === '..' ? -1 : 1;
-    if (depth < 0) return true;
-  }
-  return false;
 }
 
 // Escape control characters so that an entry name cannot inject terminal sequences.

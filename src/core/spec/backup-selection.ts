@@ -1,5 +1,6 @@
 // Matches the globs of the backup settings against volumes and mounted folders.
 
+import { isWithin, trimSlashes } from '../state/bind-mounts.ts';
 import { matchGlob } from './glob.ts';
 import type { Backup, BackupConfig } from './kinds/backup.ts';
 
@@ -7,6 +8,10 @@ import type { Backup, BackupConfig } from './kinds/backup.ts';
 export type BackupDataSource =
   /** `name` is the volume's key in the Compose file. */
   | { readonly kind: 'volume'; readonly name: string }
+  /** `name` is `SERVICE:TARGET`. */
+  | { readonly kind: 'anonymous'; readonly name: string }
+  /** `name` is an absolute path, which only an absolute glob matches. */
+  | { readonly kind: 'host'; readonly name: string }
   /**
    * `name` is the declared path relative to the stack's tree, even if a restore has relocated the folder. `written` is
    * relative to the Compose file's folder, without the leading `./`.
@@ -16,16 +21,19 @@ export type BackupDataSource =
 /** A glob that starts with `./` or `../` is relative to the Compose file, like a bind mount source. */
 const isRelativeToCompose = (glob: string): boolean => /^\.\.?(?:\/|$)/.test(glob);
 
-const matchesSource = (glob: string, source: BackupDataSource): boolean =>
-  source.kind === 'volume'
-    ? !isRelativeToCompose(glob) && matchGlob(glob, source.name)
-    : matchGlob(glob, source.name) || (isRelativeToCompose(glob) && matchGlob(glob, source.written));
+function matchesSource(glob: string, source: BackupDataSource): boolean {
+  if (source.kind === 'host') return (glob === '**' || glob.startsWith('/')) && matchGlob(glob, source.name);
+  if (source.kind !== 'bind') return !isRelativeToCompose(glob) && matchGlob(glob, source.name);
+  return matchGlob(glob, source.name) || (isRelativeToCompose(glob) && matchGlob(glob, source.written));
+}
+
+export const matchesAnyGlob = (globs: readonly string[], source: BackupDataSource): boolean =>
+  globs.some((glob) => matchesSource(glob, source));
 
 /** Everything is backed up unless `volumes.include` or `volumes.exclude` restricts it. */
 export function isIncludedInBackup(backup: BackupConfig | null, source: BackupDataSource): boolean {
   const { include, exclude } = backup?.volumes ?? {};
-  const isNamed = (globs: readonly string[]): boolean => globs.some((glob) => matchesSource(glob, source));
-  return (include === undefined || isNamed(include)) && !(exclude !== undefined && isNamed(exclude));
+  return (include === undefined || matchesAnyGlob(include, source)) && !matchesAnyGlob(exclude ?? [], source);
 }
 
 /** Lists the globs that are excluded inside a volume or folder, relative to its root. */
@@ -56,6 +64,21 @@ export function findUnmatchedGlobs(
   ].filter(({ glob }) => !/^(?:\.\/)?[*/]+$/.test(glob) && !sources.some((source) => matchesSource(glob, source)));
 }
 
+/** Finds the entries of `externalVolumes` and `hostPaths` that name none of the stack's external volumes or mounts. */
+export function findUnmatchedInclusions(
+  { externalVolumes = [], hostPaths = [] }: BackupConfig,
+  externalKeys: readonly string[],
+  mountSources: readonly string[],
+): readonly UnmatchedGlob[] {
+  const isMounted = (path: string): boolean => mountSources.some((source) => isWithin(source, trimSlashes(path)));
+  return [
+    ...externalVolumes.flatMap((glob, index) =>
+      externalKeys.includes(glob) ? [] : { glob, path: ['externalVolumes', index] },
+    ),
+    ...hostPaths.flatMap((glob, index) => (isMounted(glob) ? [] : { glob, path: ['hostPaths', index] })),
+  ];
+}
+
 /** Returns the glob that selects this volume or folder. */
 export const formatSourceGlob = (source: BackupDataSource): string =>
-  source.kind === 'volume' ? source.name : isRelativeToCompose(source.written) ? source.written : `./${source.written}`;
+  source.kind !== 'bind' ? source.name : isRelativeToCompose(source.written) ? source.written : `./${source.written}`;

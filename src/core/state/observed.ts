@@ -44,6 +44,7 @@ export interface ObservedContainer {
     readonly name: string;
     readonly source: string;
     readonly destination: string;
+    readonly isReadOnly?: true;
   }[];
   readonly createdAtMs: number;
   readonly ports: readonly {

@@ -4,7 +4,6 @@ import { encodeManifest } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
-import { listExcludedPaths } from '../../core/spec/backup-selection.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
@@ -14,7 +13,7 @@ import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts
 import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
-import { findSealedIn, sealHostFiles } from '../archive/sealed-files.ts';
+import { sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
@@ -24,8 +23,10 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
 import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
-import { chooseQuiesceModes, findBackupSources, planFullStop, selectResticSources } from './backup-sources.ts';
+import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';
+import { excludeSealedFiles } from './capture/exclude-sealed.ts';
+import { planCapture } from './capture/plan-capture.ts';
 import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
 
 export interface BackupOptions {
@@ -173,15 +174,9 @@ async function writeArchive(
   const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   const hostFiles = await sealHostFiles(deps, subject, signal);
-  const sealed = new Map(hostFiles.map((file) => [file.path, file]));
-  const { captured, notCaptured, unmovable } = await findBackupSources(
-    ctx,
-    subject,
-    settings,
-    hostFiles,
-    purpose === 'safety',
-    signal,
-  );
+  const capture = await planCapture(ctx, subject, settings, move === undefined ? purpose : 'move', signal);
+  const { notCaptured, unmovable } = capture;
+  const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
   if (move !== undefined && unmovable.length > 0)
     throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
       data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
@@ -196,13 +191,8 @@ async function writeArchive(
   try {
     try {
       await quiesceStack(ctx, stack.name, desired.project, quiesceModes, signal, move);
-      for (const { source, location: holder, name } of captured) {
-        const { kind } = holder;
-        const exclude = [...listExcludedPaths(settings, holder)];
-        for (const [path, file] of source.kind === 'folder' ? findSealedIn(hostFiles, holder.name, source.path) : []) {
-          exclude.push(path.replace(/[\\*?[\]]/g, '\\$&'));
-          sealed.set(`${holder.name}/${path}`, file);
-        }
+      for (const { source, location: holder, identity, exclude } of captured) {
+        const { kind } = identity;
         note(`reading ${kind} ${holder.name}`);
         const onStall = (detail: string): void => {
           note(`${detail}; quiesced services stay down until the read ends`);
@@ -211,13 +201,13 @@ async function writeArchive(
         if (repository && inRestic.has(source)) {
           const reading = payloads.read(source, { signal, exclude, plain: true, onStall });
           const stored = await repository.put(reading.stream, { stack: stack.name, signal });
-          records.push({ kind, name, format: 'tar', ...stored, ...(await reading.done) });
+          records.push({ ...identity, format: 'tar', ...stored, ...(await reading.done) });
           continue;
         }
         const reading = payloads.read(source, { signal, exclude, onStall });
         const blob = await archives.store.putBlob(reading.stream, signal);
         writtenDigests.push(blob.digest);
-        records.push({ kind, name, format: 'tar+zstd', blob, ...(await reading.done) });
+        records.push({ ...identity, format: 'tar+zstd', blob, ...(await reading.done) });
       }
     } finally {
       // Use a fresh signal: the services must be restarted even if the backup was cancelled.
@@ -231,7 +221,7 @@ async function writeArchive(
     const manifest = await buildManifest(ctx, subject, appBackup, {
       purpose,
       records,
-      notCaptured,
+      capture,
       quiesceModes,
       sealed,
       put,

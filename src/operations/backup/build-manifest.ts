@@ -1,6 +1,6 @@
 // Builds a backup's manifest and stores the project files and encrypted secrets that it references.
 
-import type { FileRecord, Manifest, ManifestVar } from '../../core/archive/manifest.ts';
+import { type FileRecord, MANIFEST_VERSION, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
@@ -20,6 +20,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { withoutOmittedFiles } from '../resolve/paths.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { CapturePlan } from './capture/plan-capture.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
@@ -30,17 +31,17 @@ export async function buildManifest(
   contents: {
     readonly purpose: 'backup' | 'safety';
     readonly records: readonly PayloadRecord[];
-    readonly notCaptured: readonly string[];
+    readonly capture: CapturePlan;
     readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
     readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
   },
 ): Promise<Manifest> {
   const { deps } = ctx;
-  const { source, clock, settings, payloads } = deps;
+  const { source, clock, settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { put, records } = contents;
+  const { put, records, capture } = contents;
   const storeFile = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
     path,
     mode: mode as FileRecord['mode'],
@@ -66,25 +67,18 @@ export async function buildManifest(
   const index = await ctx.observer.observe('known');
   const applied = deps.store.applied(stack.name);
   const deployedImages = applied ? readAppliedImages(applied, index) : {};
-  const volumes: Manifest['volumes'][number][] = [];
-  for (const volume of desired.volumes) {
-    const inspected = await payloads!.inspectVolume(volume.name, new AbortController().signal);
-    volumes.push({
-      key: volume.key,
-      name: volume.name,
-      external: volume.external,
-      driver: inspected?.driver ?? 'local',
-      driverOpts: { ...inspected?.driverOpts },
-      labels: { ...inspected?.labels },
-      payload: records.some((record) => record.kind === 'volume' && record.name === volume.key) ? volume.key : null,
-    });
-  }
+  const volumes = capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {
+    const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
+    if (isUndeclared && payload === null) return [];
+    const { driver = 'local', driverOpts = {}, labels = {} } = facts ?? {};
+    return { key, name, external, driver, driverOpts: { ...driverOpts }, labels: { ...labels }, payload };
+  });
   const minted = findMintExpressions(deps, snapshot, stack);
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: requested ? 3 : records.some((record) => record.format === 'tar') ? 2 : 1,
+    version: MANIFEST_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
@@ -128,12 +122,13 @@ export async function buildManifest(
       };
     }),
     volumes,
+    mounts: [...capture.mounts],
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
     vault: await sealVaultValues(deps, subject, put),
     boot,
     restoreJobs: [...(appBackup?.restore ?? [])],
     quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
-    notCaptured: [...contents.notCaptured, ...records.flatMap((record) => record.notCaptured)],
+    notCaptured: [...capture.notCaptured, ...records.flatMap((record) => record.notCaptured)],
     engine: { version: info.version, apiVersion: info.apiVersion, composeVersion: info.composeVersion },
     windlass: settings.version,
   };

@@ -1,15 +1,17 @@
 // Lists the volumes and mounted project folders that hold a stack's data, and checks the backup globs against them.
 
-import { isAbsolute, join, relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import {
   type BackupDataSource,
   findUnmatchedGlobs,
+  findUnmatchedInclusions,
   formatSourceGlob,
   type UnmatchedGlob,
 } from '../../core/spec/backup-selection.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
+import { matchGlob } from '../../core/spec/glob.ts';
 import { checkBackupReferences, hasFixedVolumes, mergeBackupSettings } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { didYouMean, formatNameList } from '../../core/spec/suggest.ts';
@@ -17,10 +19,12 @@ import { parseDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { leavesRepository } from '../overlay/paths.ts';
 import { getProjectDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
+import { cleanPath, unescapeDollars } from './capture/live-mounts.ts';
 
 export interface MountedFolder {
   readonly location: Extract<BackupDataSource, { readonly kind: 'bind' }>;
@@ -28,53 +32,41 @@ export interface MountedFolder {
    * The mounted path relative to the stack's tree. Unlike the name that globs match, it includes the generation prefix.
    */
   readonly path: string;
-  readonly services: readonly string[];
-  /** True if the mount is a single file tracked in git. */
-  readonly isTracked: boolean;
-  /** Set if `path` is below this overlay directory instead of the tree. */
-  readonly overlay?: string;
 }
 
 export const describeAnonymousVolume = (service: string, target: string): string =>
   `the anonymous volume at ${target} of ${service}`;
 
-/** `text` is the Compose model. The result also describes the mounts that cannot be backed up. */
+/** `text` is the Compose model. */
 export function listDataMounts(
   stateDir: string,
   stack: LoadedStack,
   text: string,
   overlay?: Desired['overlay'],
-): { readonly folders: readonly MountedFolder[]; readonly unsupported: readonly string[] } {
+): { readonly folders: readonly MountedFolder[]; readonly hostPaths: readonly string[] } {
   const tree = getTreeDir(stateDir, stack.name);
-  const unsupported: string[] = [];
-  const users = new Map<string, string[]>();
-  for (const { service, type, source, target } of listDeclaredMounts(text)) {
-    if (type === 'volume' && source === '') unsupported.push(describeAnonymousVolume(service, target));
-    if (type !== 'bind' || source.startsWith(`${getDecryptedDir(stateDir, stack.name)}/`)) continue;
+  const hostPaths: string[] = [];
+  const paths = new Set<string>();
+  for (const mount of listDeclaredMounts(text)) {
+    const source = cleanPath(unescapeDollars(mount.source));
+    if (mount.type !== 'bind' || source.startsWith(`${getDecryptedDir(stateDir, stack.name)}/`)) continue;
     const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
     const path = inOverlay ?? relative(tree, source);
-    if (inOverlay === undefined && (path === '' || path.startsWith('..') || isAbsolute(path)))
-      unsupported.push(`${source}, mounted by ${service}, is outside the project`);
-    else users.set(path, [...(users.get(path) ?? []), service]);
+    if (inOverlay === undefined && leavesRepository(path)) hostPaths.push(source);
+    else paths.add(path);
   }
   const folder = getProjectDir(stateDir, stack);
-  const folders = [...users].map(([path, services]): MountedFolder => {
+  const folders = [...paths].map((path): MountedFolder => {
     const name = stripGenerationPrefix(path);
     return {
       location: { kind: 'bind', name, written: relative(folder, `${tree}/${name}`) },
       path,
-      services,
-      ...(overlay?.paths.includes(path) ? { overlay: overlay.directory } : {}),
-      isTracked: stack.files.some((file) => file.path === path),
     };
   });
-  return { folders, unsupported };
+  return { folders, hostPaths };
 }
 
-export const listDataLocations = (
-  { volumes }: Desired,
-  folders: readonly MountedFolder[],
-): readonly BackupDataSource[] => [
+const listDataLocations = ({ volumes }: Desired, folders: readonly MountedFolder[]): readonly BackupDataSource[] => [
   ...volumes.map(({ key }) => ({ kind: 'volume' as const, name: key })),
   ...folders.map(({ location: holder }) => holder),
 ];
@@ -94,8 +86,25 @@ export async function validateBackupGlobs(
   const appBackup = stack.layout.kind === 'app' ? readBackup(stack.layout.app) : null;
   const stackBackup = stack.backup;
   if (!appBackup && !stackBackup) return [];
-  const { folders } = listDataMounts(settings.stateDir, stack, await resolved.modelText(), resolved.desired.overlay);
-  const locations = listDataLocations(resolved.desired, folders);
+  const { desired } = resolved;
+  const model = await resolved.modelText();
+  const { folders, hostPaths } = listDataMounts(settings.stateDir, stack, model, desired.overlay);
+  const locations = [
+    ...listDataLocations(desired, folders),
+    ...hostPaths.map((name) => ({ kind: 'host' as const, name })),
+  ];
+  const merged = mergeBackupSettings(appBackup?.value ?? null, stackBackup);
+  // An image may declare anonymous volumes, which only its container shows.
+  const mayBeAnonymous = (glob: string): boolean =>
+    glob.includes(':/') && desired.services.some(({ name }) => matchGlob(glob.slice(0, glob.indexOf(':/')), name));
+  const unmatchedGlobs = [
+    ...findUnmatchedGlobs(merged, locations).filter(({ glob }) => !mayBeAnonymous(glob)),
+    ...findUnmatchedInclusions(
+      merged,
+      desired.volumes.filter(({ external }) => external).map(({ key }) => key),
+      listDeclaredMounts(model).map(({ source }) => unescapeDollars(source)),
+    ),
+  ];
   const names = [...new Set(locations.map(formatSourceGlob))].sort();
   const toDiagnostic = (unmatched: UnmatchedGlob, place: Place): Diagnostic => ({
     severity: 'error',
@@ -127,7 +136,7 @@ export async function validateBackupGlobs(
   };
   return [
     ...(stackBackup?.volumes && hasFixedVolumes(appBackup?.value ?? null) ? [fixedVolumesError] : []),
-    ...findUnmatchedGlobs(mergeBackupSettings(appBackup?.value ?? null, stackBackup), locations).map((unmatched) =>
+    ...unmatchedGlobs.map((unmatched) =>
       toDiagnostic(unmatched, locate(unmatched.path, unmatched.path[0] === 'exclude' ? 'key' : 'value')),
     ),
     ...checkBackupReferences(stackBackup ?? {}, { jobs: null, services }, locate).map((diagnostic) => ({

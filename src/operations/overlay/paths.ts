@@ -8,6 +8,9 @@ export const isKeepFile = (path: string): boolean => KEEP_FILES.has(basename(pat
 
 export const leavesRepository = (path: string): boolean => `${path}/`.startsWith('../');
 
+/** The place in a stack's tree that stands in for a path outside the repository. */
+export const toOutsidePath = (path: string): string => `.outside/${path.replaceAll('..', '__')}`;
+
 export const isAtOrBelow = (path: string, folder: string): boolean =>
   folder === '' ? !leavesRepository(path) : `${path}/`.startsWith(`${folder}/`);
 

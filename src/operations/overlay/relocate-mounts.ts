@@ -8,7 +8,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getProjectPath, getTreeDir } from '../resolve/paths.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
-import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
+import { isAtOrBelow, leavesRepository, toOutsidePath, trackedBelow } from './paths.ts';
 import { isWrittenTo, placeMounts } from './placement.ts';
 import { requireOverlay } from './setting.ts';
 
@@ -64,7 +64,7 @@ async function planLocations(resolution: Resolution, model: string): Promise<Rea
   for (const { path } of sources) {
     if (!leavesRepository(path) || locations.has(path)) continue;
     // A clone gets a private folder instead of the original's.
-    locations.set(path, join(treeDir, '.outside', path.replaceAll('..', '__')));
+    locations.set(path, join(treeDir, toOutsidePath(path)));
     if (isFromArchive(deps, resolution)) continue;
     const { overlay } = deps.hostFiles;
     resolution.block({

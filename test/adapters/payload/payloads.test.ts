@@ -10,6 +10,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   realpathSync,
   rmSync,
   symlinkSync,
@@ -490,28 +491,42 @@ describe('reading a bind mount of the project folder', () => {
     expect((await read(payloads(), { kind: 'folder', path, within })).facts).toEqual(facts);
   });
 
-  it.each([
-    [OUTSIDE, false],
-    ['../../away', false],
-    ['../other/f', true],
-    ['f', true],
-  ])('checks that a symlink to %s stays inside the folder (accepted: %s)', async (to, isAccepted) => {
+  it.each([OUTSIDE, '../../away', '../other/f', 'f'])('restores a symlink to %s as a link', async (to) => {
     const within = join(engine.dir, 'project');
     const path = join(within, 'data');
     mkdirSync(join(path, 'deep'), { recursive: true });
     symlinkSync(to, join(path, 'deep', 'l'));
-    const reading = read(payloads(), { kind: 'folder', path, within });
-    if (isAccepted) {
-      const { blob, facts } = await reading;
-      rmSync(path, { recursive: true });
-      expect((await write(payloads(), blob, facts, { kind: 'folder', path, within })).verifiedBy).toBe('bytes');
-      return;
-    }
-    expect(await catchFault(reading)).toMatchObject({
-      code: 'PAYLOAD_FAILED',
-      data: { path: './deep/l' },
-      message: expect.stringMatching(/\/data: .*symlink.*backup\.exclude/),
-    });
+    const { blob, facts } = await read(payloads(), { kind: 'folder', path, within });
+    rmSync(path, { recursive: true });
+    expect((await write(payloads(), blob, facts, { kind: 'folder', path, within })).verifiedBy).toBe('bytes');
+    expect(readlinkSync(join(path, 'deep', 'l'))).toBe(to);
+  });
+
+  it('reads a single file without its neighbors, and no link in its place', async () => {
+    const within = join(engine.dir, 'project');
+    const name = 'a\\n[p]*.db';
+    mkdirSync(within);
+    writeFileSync(join(within, name), 'rows', { mode: 0o600 });
+    writeFileSync(join(within, 'neighbor'), 'other');
+    symlinkSync('neighbor', join(within, 'link'));
+    const { blob, facts } = await read(payloads(), { kind: 'file', path: join(within, name), within });
+    const path = join(within, 'staged');
+    await write(payloads(), blob, facts, { kind: 'folder', path, within });
+    expect(readdirSync(path)).toEqual([name]);
+    expect(lstatSync(join(path, name))).toMatchObject({ size: 4, mode: 0o100600 });
+    const fault = await catchFault(read(payloads(), { kind: 'file', path: join(within, 'link'), within }));
+    expect(fault.code).toBe('PAYLOAD_MISSING');
+  });
+
+  it('reads and restores a folder of its own without root', async () => {
+    const within = join(engine.dir, 'project');
+    const path = join(within, 'conf');
+    mkdirSync(path, { recursive: true });
+    writeFileSync(join(path, 'app.conf'), 'port=1');
+    const { blob, facts } = await read(payloads({ isRoot: false }), { kind: 'folder', path, within });
+    rmSync(path, { recursive: true });
+    const written = await write(payloads({ isRoot: false }), blob, facts, { kind: 'folder', path, within });
+    expect(written).toMatchObject({ way: 'host-path', verifiedBy: 'bytes' });
   });
 
   it('follows no link out of the project folder', async () => {
@@ -524,18 +539,6 @@ describe('reading a bind mount of the project folder', () => {
     expect((await readFolder(join(within, 'link', 'data'))).message).toContain('is outside');
     expect((await readFolder(join(within, '..', 'outside'))).message).toContain('is outside');
     expect((await readFolder(join(within, 'absent'))).code).toBe('PAYLOAD_MISSING');
-  });
-
-  it('restores an escaping symlink into a volume, but not into a project folder', async () => {
-    const within = join(engine.dir, 'project');
-    mkdirSync(within);
-    const { blob, facts } = recordPayload(
-      buildTar([folder('./'), { path: './l', type: '2', link: OUTSIDE, mode: 0o777 }]),
-    );
-    const fault = await catchFault(write(payloads(), blob, facts, { kind: 'folder', path: join(within, 'd'), within }));
-    expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', 'ENTRY_LINK_ESCAPE']);
-    expect(readdirSync(within)).toEqual([]);
-    expect((await write(payloads(), blob, facts)).way).toBe('host-path');
   });
 });
 

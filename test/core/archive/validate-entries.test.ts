@@ -91,20 +91,6 @@ describe('rejected entries', () => {
     expect(code([folder('a'), folder('b'), folder('c'), folder('d')], limits)).toBe('ENTRIES_TOO_MANY');
   });
 
-  it('rejects escaping symlinks under the `inside` policy', () => {
-    const inside = (entries: readonly ArchiveEntry[]) => code(entries, { symlinks: 'inside' });
-    expect(inside([link('a/b/c', '../../d')])).toBeNull();
-    expect(inside([link('a', './b//c/..')])).toBeNull();
-    for (const [path, target] of [
-      ['a', '/etc'],
-      ['a', '..'],
-      ['a/b', '../../x'],
-      ['a', 'b/../../x'],
-      ['a/b', '../../a/x'],
-    ] as const)
-      expect(inside([link(path, target)]), `${path} → ${target}`).toBe('ENTRY_LINK_ESCAPE');
-  });
-
   it('escapes and truncates paths in errors', () => {
     const error = new EntryValidator().add(entry(`/\u001b[2J${'x'.repeat(400)}`))!;
     expect(error.summary).not.toContain('\u001b');

@@ -270,6 +270,7 @@ function ensureService(
         name: volume.type === 'volume' && volume.source ? volumeName(model, input.project, volume.source) : '',
         source: volume.type === 'bind' ? volume.source : '',
         destination: volume.target,
+        ...(volume.read_only ? { isReadOnly: true as const } : {}),
       })),
       ports: (service.ports ?? []).map((port: Loose) => ({
         hostIp: port.host_ip ?? '0.0.0.0',

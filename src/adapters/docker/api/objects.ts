@@ -25,7 +25,9 @@ export interface ApiContainer {
   readonly NetworkSettings?: {
     readonly Networks?: Readonly<Record<string, { NetworkID?: string } | null>> | null;
   } | null;
-  readonly Mounts?: readonly { Type: string; Name?: string; Source?: string; Destination: string }[] | null;
+  readonly Mounts?:
+    | readonly { Type: string; Name?: string; Source?: string; Destination: string; RW?: boolean }[]
+    | null;
 }
 
 export interface ApiNetwork {
@@ -117,6 +119,7 @@ export function toObservedContainer(
       name: mount.Name ?? '',
       source: mount.Source ?? '',
       destination: mount.Destination,
+      ...(mount.RW === false ? { isReadOnly: true as const } : {}),
     })),
     createdAtMs: api.Created * 1000,
     ports: (api.Ports ?? []).map((port) => ({

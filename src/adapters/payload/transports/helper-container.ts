@@ -17,6 +17,7 @@ import {
 } from '../tar-command.ts';
 import {
   describePayloadLocation,
+  getPayloadFile,
   getPayloadHostPath,
   type PayloadLocation,
   type PayloadTransport,
@@ -133,7 +134,7 @@ export function openHelperContainerTransport(options: {
       const name = newName();
       let hasFailed = false;
       try {
-        const create = buildTarCreateArguments(MOUNT_POINT, exclude);
+        const create = buildTarCreateArguments(MOUNT_POINT, exclude, getPayloadFile(location));
         const helper = await start(
           [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
           signal,

@@ -1,4 +1,5 @@
-// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host.
+// Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host, except
+// for folders that this user may access.
 import { access, lstat, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
@@ -13,7 +14,7 @@ import {
   TAR_ENVIRONMENT,
   writeTar,
 } from '../tar-command.ts';
-import { describePayloadLocation, getPayloadHostPath, type PayloadTransport } from './transport.ts';
+import { describePayloadLocation, getPayloadFile, getPayloadHostPath, type PayloadTransport } from './transport.ts';
 
 const PROBE_TIMEOUT_MS = 30_000;
 const SYNC_TIMEOUT_MS = 15 * 60_000;
@@ -34,6 +35,8 @@ export function openHostPathTransport(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   readonly isRoot: boolean;
+  /** Tries a folder without being root. Only the files that this user may read or own can be transferred then. */
+  readonly isUnprivileged?: boolean;
   readonly stallMs: number;
 }): PayloadTransport {
   const { programs, client, stallMs } = options;
@@ -63,6 +66,10 @@ export function openHostPathTransport(options: {
     kind: 'host-path',
     fidelity: 'exact',
     async findObstacle(location, { signal }) {
+      if (options.isUnprivileged) {
+        if (!client.host.url.startsWith('unix:')) return 'the Docker engine is on another host';
+        return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
+      }
       if (!options.isRoot) return 'Windlass is not running as root';
       if (location.kind === 'volume' && !location.isAtMountpoint)
         return 'the volume is mounted only while a container uses it';
@@ -74,7 +81,7 @@ export function openHostPathTransport(options: {
     },
     async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
       const child = await programs.spawnStream(
-        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude), signal),
+        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location)), signal),
       );
       yield* readTar(child, {
         signal,

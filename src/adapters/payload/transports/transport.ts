@@ -11,7 +11,8 @@ export type PayloadLocation =
       /** False for volumes, such as NFS ones, that the engine mounts only while a container uses them. */
       readonly isAtMountpoint: boolean;
     }
-  | { readonly kind: 'folder'; readonly path: string };
+  /** `file` limits a read to that one entry of the folder. */
+  | { readonly kind: 'folder'; readonly path: string; readonly file?: string };
 
 export interface TransportReadOptions {
   readonly signal: AbortSignal;
@@ -45,7 +46,14 @@ export interface PayloadTransport {
 }
 
 export const describePayloadLocation = (location: PayloadLocation): string =>
-  location.kind === 'volume' ? `the volume ${location.name}` : `the folder ${location.path}`;
+  location.kind === 'volume'
+    ? `the volume ${location.name}`
+    : location.file === undefined
+      ? `the folder ${location.path}`
+      : `the file ${location.path}/${location.file}`;
+
+export const getPayloadFile = (location: PayloadLocation): string | undefined =>
+  location.kind === 'folder' ? location.file : undefined;
 
 /** Returns the path on the Docker engine's host. */
 export const getPayloadHostPath = (location: PayloadLocation): string =>

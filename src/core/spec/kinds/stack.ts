@@ -80,6 +80,12 @@ const PathGlob = Type.String({
     'a glob relative to the volume root; `*` does not match `/`, and a matching folder is excluded with its contents',
 });
 
+export const HostPath = Type.String({
+  pattern: '^(?:/(?!\\.\\.?(?:/|$))[^/*?\\u0000-\\u001f]+)+/?$',
+  maxLength: 1000,
+  description: 'an absolute path other than `/`, without wildcards, `.` or `..`',
+});
+
 export const BackupSettings = Type.Object(
   {
     quiesce: Type.Optional(
@@ -104,6 +110,19 @@ export const BackupSettings = Type.Object(
         Type.Array(PathGlob, { minItems: 1, maxItems: 100 }),
         'a map of volumes or mounted folders to the paths to exclude, such as caches, sockets and device nodes; the archive records them',
       ),
+    ),
+    hostPaths: Type.Optional(
+      Type.Array(HostPath, {
+        maxItems: 100,
+        description:
+          'the host folders and files whose mounts are backed up and restored; `archives.hostRoots` of windlass.yaml must allow them',
+      }),
+    ),
+    externalVolumes: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[A-Za-z0-9._-]{1,255}$', description: 'a volume key' }), {
+        maxItems: 100,
+        description: 'the external volumes that are backed up and restored, by their key in the Compose file',
+      }),
     ),
     schedule: Type.Optional(Cron),
     keep: Type.Optional(

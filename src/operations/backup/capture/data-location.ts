@@ -1,0 +1,58 @@
+// A volume, folder or file that a stack mounts, with the decision whether a backup reads it.
+import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import type { BackupDataSource } from '../../../core/spec/backup-selection.ts';
+import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
+import type { PayloadSource } from '../../../ports/payloads.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { HookSubject } from '../../hooks/load-revision.ts';
+import type { LiveMount } from './live-mounts.ts';
+
+export interface CaptureInput {
+  readonly deps: Dependencies;
+  readonly subject: HookSubject;
+  readonly settings: BackupConfig;
+  /** The stack's `volumes.exclude`. A cold backup ignores it, except for data that the stack does not own. */
+  readonly optOuts: readonly string[];
+  readonly mounts: readonly LiveMount[];
+  /** A safety archive skips missing data, which must not block the restore that brings it back. */
+  readonly purpose: 'backup' | 'safety' | 'move';
+  readonly signal: AbortSignal;
+}
+
+/** Something that a backup reads into one payload. */
+export interface BackupSource {
+  readonly location: BackupDataSource;
+  /** The fields of the payload record that say where the data belongs. */
+  readonly identity: Pick<PayloadRecord, 'kind' | 'name' | 'file' | 'anonymous' | 'undeclared' | 'exclude'>;
+  readonly source: PayloadSource;
+  /** The globs of the paths to leave out, relative to the source's root. */
+  readonly exclude: readonly string[];
+  /** The services that can write to the data or to a part of it. */
+  readonly services: readonly string[];
+}
+
+export interface DataLocation {
+  readonly type: MountCoverage['type'];
+  /** The name that the globs of the backup settings match. */
+  readonly location: BackupDataSource;
+  readonly mounts: readonly LiveMount[];
+  /** Null for what holds no data, such as a socket. */
+  readonly verdict: Verdict | null;
+  readonly capture?: BackupSource;
+  /** Why a stack that is moved to another name would lose the data. */
+  readonly unmovable?: string;
+}
+
+export const CAPTURED: Verdict = { status: 'captured', reason: 'archived', detail: 'in the archive' };
+
+export const excluded = (reason: string, detail: string): Verdict => ({ status: 'excluded', reason, detail });
+
+export const uncovered = (reason: string, detail: string, help: string): Verdict => ({
+  status: 'uncovered',
+  reason,
+  detail,
+  help,
+});
+
+export const escapeTarGlob = (path: string): string => path.replace(/[\\*?[\]]/g, '\\$&');

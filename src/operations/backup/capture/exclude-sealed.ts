@@ -1,0 +1,26 @@
+// Keeps the host files that an archive encrypts out of the payloads of the folders that hold them.
+import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { stripGenerationPrefix } from '../../../state/data-generations.ts';
+import { findSealedIn, type SealedFile } from '../../archive/sealed-files.ts';
+import { type BackupSource, escapeTarGlob } from './data-location.ts';
+
+/** `sealed` has each file under every repository path at which a restore must write it. */
+export function excludeSealedFiles(
+  sources: readonly BackupSource[],
+  hostFiles: readonly SealedFile[],
+): { readonly captured: readonly BackupSource[]; readonly sealed: ReadonlyMap<string, SealedFile> } {
+  const sealed = new Map(hostFiles.map((file) => [file.path, file]));
+  const captured = sources.map((capture) => {
+    const { source, location, identity } = capture;
+    if (source.kind !== 'folder') return capture;
+    const folder = location.kind === 'host' ? archivedHostPath(location.name) : stripGenerationPrefix(identity.name);
+    const inside = findSealedIn(hostFiles, folder, source.path);
+    for (const [path, file] of inside) sealed.set(`${folder}/${path}`, file);
+    return {
+      ...capture,
+      identity: capture.exclude.length > 0 ? { ...identity, exclude: capture.exclude } : identity,
+      exclude: [...capture.exclude, ...[...inside.keys()].map(escapeTarGlob)],
+    };
+  });
+  return { captured, sealed };
+}

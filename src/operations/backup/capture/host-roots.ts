@@ -1,0 +1,37 @@
+// Confines backups and restores of host paths to the roots that windlass.yaml allows. Both git and archives can name
+// any path, so the check uses real paths and runs for a restore too.
+import { basename, dirname, join } from 'node:path';
+import type { Dependencies } from '../../dependencies.ts';
+import { isAtOrBelow } from '../../overlay/paths.ts';
+
+type Host = Pick<Dependencies, 'hostFiles' | 'settings' | 'archives'>;
+
+/** Resolves the links in the part of `path` that exists. Throws if one of them is dangling. */
+export async function resolveRealPath(host: Pick<Host, 'hostFiles'>, path: string): Promise<string> {
+  const info = await host.hostFiles.inspect(path);
+  if (info) return info.realPath;
+  return path === dirname(path) ? path : join(await resolveRealPath(host, dirname(path)), basename(path));
+}
+
+/** Returns why Windlass may not read or replace `realPath`, or null if it may. */
+export async function findHostPathObstacle(
+  host: Host,
+  realPath: string,
+): Promise<{ readonly reason: string; readonly detail: string; readonly help: string } | null> {
+  const { stateDir, hostRoots = [] } = host.settings;
+  for (const directory of [stateDir, host.archives?.directory ?? stateDir]) {
+    const own = await resolveRealPath(host, directory);
+    if (realPath === '/' || isAtOrBelow(realPath, own) || isAtOrBelow(own, realPath))
+      return {
+        reason: 'holds-state',
+        detail: `overlaps ${directory}, which belongs to Windlass`,
+        help: 'mount a folder that holds only the data of the stack',
+      };
+  }
+  for (const root of hostRoots) if (isAtOrBelow(realPath, await resolveRealPath(host, root))) return null;
+  return {
+    reason: 'root-not-allowed',
+    detail: 'is not below any of `archives.hostRoots`',
+    help: `add ${realPath} or a folder above it to \`archives.hostRoots\` in windlass.yaml`,
+  };
+}

@@ -1,0 +1,100 @@
+// Decides for everything that a stack mounts whether a backup reads it. It stops nothing and reads no data.
+import type { MountCoverage } from '../../../core/archive/coverage.ts';
+import { Fault } from '../../../core/fault.ts';
+import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
+import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
+import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
+import type { OperationContext } from '../../context.ts';
+import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
+import { isAtOrBelow, leavesRepository } from '../../overlay/paths.ts';
+import { getStacksDir } from '../../resolve/paths.ts';
+import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { resolveBackupSettings } from '../backup-settings.ts';
+import { describeUnmatchedGlob } from '../data-locations.ts';
+import type { BackupSource, CaptureInput, DataLocation } from './data-location.ts';
+import { listLiveMounts } from './live-mounts.ts';
+import { selectPaths } from './select-paths.ts';
+import { type MountedVolume, selectVolumes } from './select-volumes.ts';
+
+export interface CapturePlan {
+  readonly captured: readonly BackupSource[];
+  /** The named volumes, whether they are captured or not. */
+  readonly volumes: readonly MountedVolume[];
+  /** Each writable mount that can hold data. */
+  readonly mounts: readonly MountCoverage[];
+  /** Describes the skipped data and the globs without a match. */
+  readonly notCaptured: readonly string[];
+  /** Describes the data that a move to another stack name would leave behind. */
+  readonly unmovable: readonly string[];
+}
+
+export async function planCapture(
+  ctx: OperationContext,
+  subject: HookSubject,
+  settings: BackupConfig,
+  purpose: CaptureInput['purpose'],
+  signal: AbortSignal,
+): Promise<CapturePlan> {
+  const { desired } = subject.resolved;
+  const model = await subject.resolved.modelText(signal);
+  const mounts = listLiveMounts(desired, model, await observeProjectContainers(ctx, desired.project));
+  const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
+  const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
+  const { locations: inVolumes, volumes } = await selectVolumes(input);
+  const locations = [...inVolumes, ...(await selectPaths(input))];
+  const captured = locations.flatMap(({ capture }) => capture ?? []);
+  const names = locations.map(({ location }) => location);
+  const unmatched = [
+    ...findUnmatchedGlobs(settings, names),
+    ...findUnmatchedInclusions(
+      settings,
+      volumes.filter(({ external }) => external).map(({ key }) => key),
+      mounts.map(({ source }) => source),
+    ),
+  ];
+  const notCaptured = [
+    ...locations.flatMap(({ verdict }) => (verdict && verdict.status !== 'captured' ? verdict.detail : [])),
+    ...describeHostSecrets(input, model),
+    ...captured.flatMap(({ location: { kind, name }, exclude }) =>
+      exclude.map((path) => `${path} of ${kind} ${name} is excluded`),
+    ),
+    ...unmatched.map(describeUnmatchedGlob),
+  ];
+  return {
+    captured,
+    volumes,
+    mounts: locations.flatMap(toMountCoverage),
+    notCaptured: [...new Set(notCaptured)],
+    unmovable: locations.flatMap(({ unmovable }) => unmovable ?? []),
+  };
+}
+
+/** Classifies the writable mounts as the next backup would. Throws NOT_FOUND if the stack is not deployed. */
+export async function listMountCoverage(
+  parent: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+): Promise<readonly MountCoverage[]> {
+  const ctx = parent.forStack(stack);
+  const applied = ctx.deps.store.applied(stack);
+  if (!applied) throw new Fault('NOT_FOUND', `cannot list the mounts of stack ${stack}: it is not deployed`);
+  const subject = await loadDeployedSubject(ctx, applied, signal);
+  return (await planCapture(ctx, subject, await resolveBackupSettings(ctx, subject.stack), 'backup', signal)).mounts;
+}
+
+const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly MountCoverage[] =>
+  mounts.flatMap(({ service, source, target, isWritable }) =>
+    isWritable && verdict ? [{ service, target, type, source, ...verdict }] : [],
+  );
+
+function describeHostSecrets({ deps, subject }: CaptureInput, model: string): readonly string[] {
+  const isSealed = (path: string): boolean =>
+    subject.resolved.hostFiles.some((file) => file.path === path && !leavesRepository(file.repositoryPath ?? ''));
+  return listMountSources(model).flatMap(({ kind, path }) =>
+    (kind === 'secret' || kind === 'config') &&
+    !isSealed(path) &&
+    !isAtOrBelow(path, getStacksDir(deps.settings.stateDir))
+      ? `the ${kind} file ${path} stays on the host`
+      : [],
+  );
+}

@@ -1,0 +1,223 @@
+// Decides which mounted folders and files a backup reads: those of the project, of the overlay and of the host.
+import { basename, dirname, join, relative } from 'node:path';
+import type { Verdict } from '../../../core/archive/coverage.ts';
+import { Fault } from '../../../core/fault.ts';
+import {
+  type BackupDataSource,
+  formatSourceGlob,
+  isIncludedInBackup,
+  listExcludedPaths,
+  matchesAnyGlob,
+} from '../../../core/spec/backup-selection.ts';
+import { stripGenerationPrefix } from '../../../state/data-generations.ts';
+import { listAllServiceFiles } from '../../mounted-files/roots.ts';
+import { isAtOrBelow, leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
+import { readPins } from '../../overlay/pins.ts';
+import { getProjectDir, getProjectPath, getTreeDir } from '../../resolve/paths.ts';
+import { getDecryptedDir } from '../../sops/plaintext.ts';
+import { CAPTURED, type CaptureInput, type DataLocation, escapeTarGlob, excluded, uncovered } from './data-location.ts';
+import { findHostPathObstacle, resolveRealPath } from './host-roots.ts';
+import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
+
+/** System paths that are often mounted without `:ro` but hold no service data. */
+export const SYSTEM_PATHS =
+  /^\/(?:dev|proc|sys|run(?!\/media\/)|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
+
+interface MountedPath {
+  readonly type: 'project-path' | 'overlay-path' | 'host-path';
+  readonly hostPath: string;
+  /** Relative to the stack's tree or to the overlay. It is absolute for a host path. */
+  readonly path: string;
+  readonly location: BackupDataSource;
+  readonly mounts: readonly LiveMount[];
+}
+
+export async function selectPaths(input: CaptureInput): Promise<readonly DataLocation[]> {
+  const decrypted = getDecryptedDir(input.deps.settings.stateDir, input.subject.stack.name);
+  const tree = getTreeDir(input.deps.settings.stateDir, input.subject.stack.name);
+  const { folders = {} } = input.deps.state.stack.generations.get(input.subject.stack.name) ?? {};
+  // A container may still mount a folder that a generation has replaced. Both would be restored to the same path.
+  const binds = input.mounts.filter(
+    ({ kind, source }) =>
+      kind === 'bind' && !isAtOrBelow(source, decrypted) && !Object.hasOwn(folders, relative(tree, source)),
+  );
+  const hostPaths = [...new Set(binds.map(({ source }) => source))];
+  const locations = new Map<string, DataLocation>();
+  // Sorting puts a folder before the mounts inside it, which its payload holds too.
+  for (const hostPath of hostPaths.toSorted()) {
+    const mounted = describePath(input, hostPath, binds);
+    const [outerPath, outer] =
+      [...locations].find(([path, { capture }]) => capture && isAtOrBelow(hostPath, path)) ?? [];
+    if (outerPath === undefined || !outer?.capture) {
+      locations.set(hostPath, await selectPath(input, mounted));
+      continue;
+    }
+    const inside = relative(outerPath, hostPath);
+    const verdict = await classifyInner(input, mounted, outerPath);
+    const prefix = escapeTarGlob(inside);
+    const exclude = listExcludedPaths(input.settings, mounted.location).map((glob) => `${prefix}/${glob}`);
+    locations.set(outerPath, {
+      ...outer,
+      capture: { ...outer.capture, exclude: [...outer.capture.exclude, ...exclude] },
+    });
+    locations.set(hostPath, { ...pick(mounted), verdict });
+  }
+  return hostPaths.flatMap((hostPath) => locations.get(hostPath) ?? []);
+}
+
+const pick = ({ type, location, mounts }: MountedPath) => ({ type, location, mounts });
+
+function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: readonly LiveMount[]): MountedPath {
+  const { stack, resolved } = subject;
+  const { stateDir } = deps.settings;
+  const tree = getTreeDir(stateDir, stack.name);
+  const mounts = binds.filter(({ source }) => source === hostPath);
+  const inRepository = (type: MountedPath['type'], path: string): MountedPath => {
+    const name = stripGenerationPrefix(path);
+    const written = relative(getProjectDir(stateDir, stack), join(tree, name));
+    return { type, hostPath, path, location: { kind: 'bind', name, written }, mounts };
+  };
+  const { overlay } = deps.hostFiles;
+  // A deploy pins its overlay paths before it starts containers, so the pins also cover a deploy that failed.
+  const pinned = [...(resolved.desired.overlay?.paths ?? []), ...readPins(deps.state, stack.name).keys()];
+  const inOverlay = pinned.find((path) => overlay !== null && cleanPath(join(overlay, path)) === hostPath);
+  if (inOverlay !== undefined) return inRepository('overlay-path', inOverlay);
+  if (isAtOrBelow(hostPath, tree)) return inRepository('project-path', relative(tree, hostPath));
+  return { type: 'host-path', hostPath, path: hostPath, location: { kind: 'host', name: hostPath }, mounts };
+}
+
+/** The folder's payload holds a link in place of the data that the link leads to. */
+async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Verdict | null> {
+  const { deps } = input;
+  const { hostPath, location } = mounted;
+  if ((await deps.hostFiles.stat(hostPath).catch(() => null))?.kind === 'other') return null;
+  const real = await resolveRealPath(deps, hostPath).catch(() => hostPath);
+  if (real === hostPath || isAtOrBelow(real, await resolveRealPath(deps, outerPath)))
+    return { status: 'captured', reason: 'in-folder', detail: `in the archive as a part of ${outerPath}` };
+  if (matchesAnyGlob(input.optOuts, location)) return excluded('excluded', `${hostPath} is excluded`);
+  return describeLink(mounted, real);
+}
+
+const describeLink = ({ hostPath, location }: MountedPath, real: string): Verdict =>
+  uncovered(
+    'behind-link',
+    `${hostPath} is mounted through a symlink to ${real}`,
+    `mount ${real} itself, or add ${formatSourceGlob(location)} to \`backup.volumes.exclude\``,
+  );
+
+async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<DataLocation> {
+  const { deps, subject, settings, purpose } = input;
+  const { type, hostPath, path, location, mounts } = mounted;
+  const isWritable = mounts.some((mount) => mount.isWritable);
+  const isOnHost = type === 'host-path' || leavesRepository(path);
+  const skip = (verdict: Verdict | null): DataLocation => ({ ...pick(mounted), verdict });
+  // A moved stack mounts the same absolute paths, but gets empty folders in place of relative ones.
+  const leaveOut = (verdict: Verdict): DataLocation => ({
+    ...skip(verdict),
+    ...(isWritable && type !== 'host-path' ? { unmovable: verdict.detail } : {}),
+  });
+  const isListed = (settings.hostPaths ?? []).some((listed) => isAtOrBelow(hostPath, cleanPath(listed)));
+  if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
+  const stat = await deps.hostFiles.stat(hostPath).catch((error: unknown) => {
+    // A path that the backup does not read needs no access.
+    if (error instanceof Fault && isOnHost && !isListed) return null;
+    throw error;
+  });
+  if (stat?.kind === 'other') return skip(null);
+  const tracked = subject.stack.files.find((file) => file.path === path && file.mode !== '120000');
+  const isFile = stat ? stat.kind === 'file' : tracked !== undefined;
+  const isSealed =
+    tracked?.isSealed === true || (!isOnHost && subject.resolved.hostFiles.some((file) => file.path === hostPath));
+  if (isSealed) return skip({ status: 'captured', reason: 'encrypted', detail: 'in the archive, encrypted' });
+  if (tracked && !isWritable) return skip(null);
+  if (isOnHost ? matchesAnyGlob(input.optOuts, location) : !isIncludedInBackup(settings, location))
+    return skip(excluded('excluded', `${location.kind} ${location.name} is excluded`));
+  const exclusion = `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\``;
+  if (isOnHost && !isListed) {
+    const detail = `${hostPath}, mounted by ${listServices(mounts).join(', ')}, is outside the project`;
+    const help = `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml, or ${exclusion}`;
+    return leaveOut(uncovered('not-included', detail, help));
+  }
+  if (type === 'host-path' && purpose === 'move')
+    return skip(excluded('stays', `${hostPath} is outside the project, and the moved stack keeps using it`));
+  if (path === '') {
+    const help = `mount the data from a folder of its own, or ${exclusion}`;
+    return leaveOut(uncovered('whole-repository', `${hostPath} is the whole repository`, help));
+  }
+  if (!stat && (purpose === 'safety' || (isFile && !isOnHost)))
+    return skip(excluded('missing', `${isFile ? 'file' : 'folder'} ${location.name} does not exist`));
+
+  const real = await resolveRealPath(deps, hostPath);
+  const obstacle = isOnHost ? await findHostPathObstacle(deps, real) : null;
+  if (obstacle) return leaveOut(uncovered(obstacle.reason, `${hostPath} ${obstacle.detail}`, obstacle.help));
+  const name = await findPayloadName(input, mounted, real);
+  if (name === null) return leaveOut(describeLink(mounted, real));
+
+  const overlapping = input.mounts.filter(
+    ({ kind, source }) => kind === 'bind' && (isAtOrBelow(source, hostPath) || isAtOrBelow(hostPath, source)),
+  );
+  // Most files from git lack `:ro` by oversight, and that is no reason to stop their services.
+  const isUnchanged =
+    tracked !== undefined &&
+    (await listAllServiceFiles(deps, subject.stack.name)).every((file) => file.hostPath !== hostPath);
+  const others = type === 'overlay-path' ? listOtherUsers(input, path) : [];
+  return {
+    ...skip(CAPTURED),
+    capture: {
+      location,
+      identity: {
+        kind: type === 'host-path' ? 'host' : isFile ? 'file' : 'bind',
+        name,
+        ...(isFile ? { file: basename(real) } : {}),
+        ...((await isDeclared(input, hostPath)) && name === toPayloadName(path) ? {} : { undeclared: true }),
+      },
+      source: { kind: isFile ? 'file' : 'folder', ...locateSource(input, mounted, real, name) },
+      exclude: isFile ? [] : listExcludedPaths(settings, location),
+      services: isUnchanged ? [] : listWriters(overlapping),
+    },
+    // The moved stack would get a private copy of, say, a shared media library.
+    ...(isWritable && others.length > 0 ? { unmovable: `${hostPath} is shared with ${others.join(', ')}` } : {}),
+  };
+}
+
+const toPayloadName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
+
+/**
+ * The operator may link a host or overlay path to another disk, and git may link a project path to another one. Returns
+ * null for any other link, because a container could have made it.
+ */
+async function findPayloadName(input: CaptureInput, mounted: MountedPath, real: string): Promise<string | null> {
+  const { deps, subject } = input;
+  const { type, hostPath, path } = mounted;
+  for (const { kind, source, isWritable } of input.mounts)
+    if (kind === 'bind' && isWritable && source !== hostPath && isAtOrBelow(hostPath, source))
+      if (real !== join(await resolveRealPath(deps, source), relative(source, hostPath))) return null;
+  if (type !== 'project-path') return toPayloadName(path);
+  const inTree = relative(await resolveRealPath(deps, getTreeDir(deps.settings.stateDir, subject.stack.name)), real);
+  if (inTree === path) return path;
+  const isCommitted = subject.stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path));
+  return isCommitted && inTree !== '' && !leavesRepository(inTree) ? inTree : null;
+}
+
+function locateSource({ deps, subject }: CaptureInput, { type }: MountedPath, real: string, name: string) {
+  const tree = getTreeDir(deps.settings.stateDir, subject.stack.name);
+  return type === 'project-path' ? { path: join(tree, name), within: tree } : { path: real, within: dirname(real) };
+}
+
+async function isDeclared({ subject, signal }: CaptureInput, hostPath: string): Promise<boolean> {
+  const { resolved } = subject;
+  return listLiveMounts(resolved.desired, await resolved.modelText(signal), []).some(
+    ({ source }) => source === hostPath,
+  );
+}
+
+/** The other deployed stacks that mount an overlay path from outside this stack's project folder, or a part of it. */
+function listOtherUsers({ deps, subject: { stack } }: CaptureInput, path: string): readonly string[] {
+  if (isAtOrBelow(path, getProjectPath(stack))) return [];
+  return deps.store
+    .allApplied()
+    .filter(
+      (other) => other.stack !== stack.name && other.desired.overlay?.paths.some((used) => isAtOrBelow(used, path)),
+    )
+    .map((other) => other.stack);
+}

@@ -1,0 +1,122 @@
+// Decides which named, external and anonymous volumes a backup reads.
+import { isAnonymousKey } from '../../../core/render/private-data.ts';
+import {
+  type BackupDataSource,
+  isIncludedInBackup,
+  listExcludedPaths,
+  matchesAnyGlob,
+} from '../../../core/spec/backup-selection.ts';
+import { sortByStartOrder } from '../../../core/state/start-order.ts';
+import type { VolumeFacts } from '../../../ports/payloads.ts';
+import { isTmpfsVolume } from '../../restore/plan/discards.ts';
+import { describeAnonymousVolume } from '../data-locations.ts';
+import {
+  type BackupSource,
+  CAPTURED,
+  type CaptureInput,
+  type DataLocation,
+  excluded,
+  uncovered,
+} from './data-location.ts';
+import { type LiveMount, listWriters } from './live-mounts.ts';
+
+export interface MountedVolume {
+  /** The key in the Compose file, or the volume's name if it has none. */
+  readonly key: string;
+  readonly name: string;
+  readonly external: boolean;
+  readonly facts: VolumeFacts | null;
+  /** Only the containers mount it; the deployed revision does not declare it. */
+  readonly isUndeclared: boolean;
+}
+
+export async function selectVolumes(
+  input: CaptureInput,
+): Promise<{ readonly locations: readonly DataLocation[]; readonly volumes: readonly MountedVolume[] }> {
+  const { deps, subject, mounts, signal } = input;
+  const { desired } = subject.resolved;
+  const declared = desired.volumes.filter(({ key }) => !isAnonymousKey(key));
+  const inspect = async (name: string) => (await deps.payloads?.inspectVolume(name, signal)) ?? null;
+  const volumes: MountedVolume[] = [];
+  for (const { key, name, external } of declared)
+    volumes.push({ key, name, external, facts: await inspect(name), isUndeclared: false });
+  const anonymous: DataLocation[] = [];
+  for (const name of new Set(mounts.filter(({ kind }) => kind === 'volume').map(({ source }) => source))) {
+    if (declared.some((volume) => volume.name === name)) continue;
+    if (/^[0-9a-f]{64}$/.test(name)) {
+      anonymous.push(selectAnonymous(input, name));
+      continue;
+    }
+    const facts = await inspect(name);
+    const isOwn = facts?.labels['com.docker.compose.project'] === desired.project;
+    const label = facts?.labels['com.docker.compose.volume'] ?? name;
+    const key = isOwn && volumes.every((volume) => volume.key !== label) ? label : name;
+    volumes.push({ key, name, external: !isOwn, facts, isUndeclared: true });
+  }
+  return { locations: [...volumes.map((volume) => selectNamed(input, volume)), ...anonymous], volumes };
+}
+
+function selectNamed(input: CaptureInput, { key, name, external, facts, isUndeclared }: MountedVolume): DataLocation {
+  const { settings, purpose } = input;
+  const location: BackupDataSource = { kind: 'volume', name: key };
+  const mounts = listMountsOf(input, name);
+  const base = { type: external ? 'external-volume' : 'volume', location, mounts } as const;
+  if (facts && isTmpfsVolume(facts)) return { ...base, verdict: null };
+  if (external ? matchesAnyGlob(input.optOuts, location) : !isIncludedInBackup(settings, location))
+    return { ...base, verdict: excluded('excluded', `volume ${key} is excluded`) };
+  if (external && !settings.externalVolumes?.includes(key)) {
+    const help = `add ${key} to \`backup.externalVolumes\`, or to \`backup.volumes.exclude\``;
+    return { ...base, verdict: uncovered('not-included', `volume ${name} is external`, help) };
+  }
+  if (external && purpose === 'move')
+    return { ...base, verdict: excluded('stays', `volume ${name} is external, and the moved stack keeps using it`) };
+  if (purpose === 'safety' && !facts) return { ...base, verdict: excluded('missing', `volume ${name} does not exist`) };
+  const identity = { kind: 'volume', name: key, ...(isUndeclared ? { undeclared: true as const } : {}) } as const;
+  return { ...base, verdict: CAPTURED, capture: toCapture(input, location, identity, name) };
+}
+
+function selectAnonymous(input: CaptureInput, name: string): DataLocation {
+  const mounts = listMountsOf(input, name);
+  const order = sortByStartOrder(input.subject.resolved.desired.services).map((service) => service.name);
+  // With `volumes_from`, several services mount the volume. It belongs to the one that starts first.
+  const { service, target } = order.flatMap((first) => mounts.filter((m) => m.service === first))[0] ?? mounts[0]!;
+  const location: BackupDataSource = { kind: 'anonymous', name: `${service}:${target}` };
+  const base = { type: 'anonymous-volume', location, mounts } as const;
+  const subject = describeAnonymousVolume(service, target);
+  if (!isIncludedInBackup(input.settings, location))
+    return { ...base, verdict: excluded('excluded', `${subject} is excluded`) };
+  const exclusion = `or add "${location.name}" to \`backup.volumes.exclude\``;
+  const leaveOut = (reason: string, detail: string, help: string): DataLocation => ({
+    ...base,
+    verdict: uncovered(reason, detail, `${help}, ${exclusion}`),
+    unmovable: detail,
+  });
+  if (!order.includes(service))
+    return leaveOut('undeployed-service', `${subject} belongs to a deploy that failed`, 'finish that deploy');
+  if (input.mounts.some((m) => m.service === service && m.target === target && isOtherAnonymous(m, name)))
+    return leaveOut('replicated', `${subject} differs between the replicas`, 'mount a named volume there');
+  const identity = { kind: 'anonymous', name: location.name, anonymous: { service, target } } as const;
+  return { ...base, verdict: CAPTURED, capture: toCapture(input, location, identity, name) };
+}
+
+const isOtherAnonymous = ({ source }: LiveMount, name: string): boolean =>
+  source !== name && /^[0-9a-f]{64}$/.test(source);
+
+const listMountsOf = ({ mounts }: CaptureInput, name: string): readonly LiveMount[] =>
+  mounts.filter(({ kind, source }) => kind === 'volume' && source === name);
+
+function toCapture(
+  input: CaptureInput,
+  location: BackupDataSource,
+  identity: BackupSource['identity'],
+  name: string,
+): BackupSource {
+  const mounts = listMountsOf(input, name);
+  return {
+    location,
+    identity,
+    source: { kind: 'volume', name },
+    exclude: listExcludedPaths(input.settings, location),
+    services: listWriters(mounts),
+  };
+}
