@@ -23,18 +23,20 @@ export function cacheCredentials(load: () => Promise<S3Credentials>): () => Prom
       const credentials = await load();
       const remainingMs = getRemainingMs(credentials);
       const keepMs = remainingMs === null ? RELOAD_MS : Math.max(remainingMs / 2, remainingMs - RENEW_BEFORE_MS);
-      cached = { credentials, renewAtMs: Date.now() + keepMs };
+      cached = { credentials, renewAtMs: performance.now() + keepMs };
     } catch (error) {
       // Credentials that have not expired yet bridge a short outage of their issuer.
       const remainingMs = cached === null ? 0 : (getRemainingMs(cached.credentials) ?? 0);
       if (cached === null || remainingMs <= 0) throw error;
-      cached = { ...cached, renewAtMs: Date.now() + Math.min(RETRY_MS, remainingMs / 2) };
+      cached = { ...cached, renewAtMs: performance.now() + Math.min(RETRY_MS, remainingMs / 2) };
     }
     return cached.credentials;
   }
 
   return async () => {
-    if (cached !== null && Date.now() < cached.renewAtMs) return cached.credentials;
+    // The expiration is checked too, because the monotonic clock stands still while the host is suspended.
+    if (cached !== null && performance.now() < cached.renewAtMs && (getRemainingMs(cached.credentials) ?? 1) > 0)
+      return cached.credentials;
     renewing ??= renew().finally(() => {
       renewing = null;
     });

@@ -49,7 +49,7 @@ beforeEach(async () => {
   writeFileSync(join(directory, 'token'), 'proof');
   for (const name of Object.keys(process.env)) if (/^aws_|_proxy$/i.test(name)) vi.stubEnv(name, undefined);
   vi.stubEnv('AWS_EC2_METADATA_SERVICE_ENDPOINT', url);
-  vi.useFakeTimers({ toFake: ['Date'] });
+  vi.useFakeTimers({ toFake: ['Date', 'performance'] });
   return () => {
     mock.close();
     rmSync(directory, { recursive: true });
@@ -101,7 +101,7 @@ describe.each<[string, () => Record<string, string>, string]>([
   it('signs requests, is renewed before it expires and bridges an outage of its issuer', async () => {
     const store = openStore(createVariables());
     const listAfter = async (minutes: number) => {
-      vi.setSystemTime(Date.now() + minutes * MINUTE_MS);
+      vi.advanceTimersByTime(minutes * MINUTE_MS);
       await Promise.all([store.list(), store.list()]);
       return server.double.calls.at(-1)?.headers['x-amz-security-token'];
     };
