@@ -5,6 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Approximate durations in a full run, for the files that take 20 seconds or more. */
 const SECONDS: Readonly<Record<string, number>> = {
+  'integration/gitea-recovery': 150,
   'e2e/round-trip': 131,
   'integration/restore': 124,
   'integration/drift-beyond-compose': 104,
@@ -16,6 +17,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/request-created-stacks': 72,
   'integration/contract-compose5': 90,
   'integration/contract-engine28': 80,
+  'integration/mariadb': 70,
   'integration/recover': 68,
   'integration/drill': 67,
   'integration/payload': 63,

@@ -19,6 +19,7 @@ import {
 } from '../../../src/operations/requests/request-operation.ts';
 import {
   computeRecoverDigest,
+  listRecoverSteps,
   planRecover,
   type RecoverRequest,
 } from '../../../src/operations/restore/recover/plan-recover.ts';
@@ -47,7 +48,11 @@ afterEach(() => {
 });
 
 /** Deploys and archives the group, then changes its data and secrets. */
-async function deployShop(files: Record<string, string> = APPS, stacks = STACKS) {
+async function deployShop(
+  files: Record<string, string> = APPS,
+  stacks = STACKS,
+  specs: Record<string, Record<string, unknown>> = {},
+) {
   const world = new RestoreWorld();
   worlds.push(world);
   world.sim.source.push(files);
@@ -60,7 +65,11 @@ async function deployShop(files: Record<string, string> = APPS, stacks = STACKS)
     old[stack] = secret;
     members.push({
       stack,
-      archive: await world.archive(stack, { volumes: { data: `old ${stack}` }, secrets: { secret } }),
+      archive: await world.archive(stack, {
+        volumes: { data: `old ${stack}` },
+        secrets: { secret },
+        ...(specs[stack] ? { change: { spec: specs[stack] } } : {}),
+      }),
     });
   }
   const edges = [
@@ -292,6 +301,58 @@ describe('a recovery', () => {
       expect(bare.secrets.get(`stack/${stack} secret`)).toBe(old[stack]);
     }
     expect(await environmentOf(bare, 'api')).toMatchObject({ HOST: 'pg', PASSWORD: old['pg'] });
+  });
+});
+
+describe('the order of a recovery', () => {
+  const listOrder = (plan: RecoverPlan) => listRecoverSteps(plan).map(({ target }) => target);
+
+  it('follows the archived dependsOn on a new host, under the new names', async () => {
+    const { world, archive } = await deployShop(APPS, STACKS, { mail: { dependsOn: ['api', 'elsewhere'] } });
+    const bare = new RestoreWorld(2);
+    worlds.push(bare);
+    cpSync(join(world.sim.dir, 'archives'), join(bare.sim.dir, 'archives'), { recursive: true });
+    bare.restart();
+    const plan = await planned(bare, { archive, rename: { api: 'api2' } });
+    expect(await run(bare, plan)).toMatch(/^pg: done .*; api2: done .*; mail: done .*; site: done/);
+  });
+
+  it('blocks a stack whose dependsOn in git was not recovered', async () => {
+    const files = { ...APPS, 'stacks/mail.yaml': `${APPS['stacks/mail.yaml']}dependsOn: [pg]\n` };
+    const { world, archive } = await deployShop(files);
+    const plan = await planned(world, { archive, stacks: ['mail', 'pg'] });
+    world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
+    expect((await faultOf(run(world, plan))).code).toBe('RESTORE_FAILED');
+    expect(statesOf(world)).toEqual({ pg: 'failed', mail: 'blocked' });
+    expect(world.readMount('mail-pg-1', '/data')).toBe('new mail');
+  });
+
+  it('drops a dependsOn that contradicts an integration', async () => {
+    const { world, archive } = await deployShop(APPS, STACKS, { pg: { dependsOn: ['site'] } });
+    expect(listOrder(await planned(world, { archive }))).toEqual(['mail', 'pg', 'api', 'site']);
+  });
+
+  it('puts the creator of an external network first', async () => {
+    const joining = (name: string, external: boolean): Record<string, string> => {
+      const app = pluggedApp(name, { service: '    networks: [shared]\n' });
+      app[`apps/${name}/compose.yaml`] += `networks: { shared: { name: shared, external: ${external} } }\n`;
+      return { ...app, [`stacks/${name}.yaml`]: `apiVersion: windlass/v1\nkind: Stack\napp: ${name}\n` };
+    };
+    const stacks = ['mail', 'proxy'];
+    const { world, archive } = await deployShop({ ...joining('mail', true), ...joining('proxy', false) }, stacks);
+    expect(listRecoverSteps(await planned(world, { archive, stacks }))).toMatchObject([
+      { target: 'proxy', needs: [] },
+      { target: 'mail', needs: ['proxy'] },
+    ]);
+  });
+
+  it('does not change the digest, and a stored plan without a schedule runs by its layers', async () => {
+    const { world, archive } = await deployShop(APPS, STACKS, { mail: { dependsOn: ['site'] } });
+    const plan = await planned(world, { archive });
+    const { schedule: _schedule, ...older } = plan;
+    expect(listOrder(plan)).toEqual(['pg', 'api', 'site', 'mail']);
+    expect(listOrder(older)).toEqual(['mail', 'pg', 'api', 'site']);
+    expect(computeRecoverDigest(older)).toBe(computeRecoverDigest(plan));
   });
 });
 

@@ -250,7 +250,7 @@ describe('the bundled apps', () => {
     ]);
   });
 
-  it.each(['files', 'whoami', 'postgres', 'redis'])('%s renders with its defaults', (name) => {
+  it.each(['files', 'whoami', 'postgres', 'mariadb', 'redis'])('%s renders with its defaults', (name) => {
     const { fleet } = loadFiles(
       { 'stacks/one.yaml': stack(`app: ${name}\n`) },
       { bundled: readFolderFiles(join(root, 'apps')) },
