@@ -79,6 +79,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       version: readVersion(),
       nodes: { ...options.nodes, local: { hostname: hostname(), ...options.nodes?.['local'] } },
       bundled: readBundledApps(),
+      hostRoots: options.archives?.hostRoots ?? [],
       owner: OWNER,
       hasEnded,
     },

@@ -56,6 +56,7 @@ export interface ArchiveOptions {
   /** The secondary stores that receive a copy of each archive. */
   readonly replicas?: readonly { readonly name: string; readonly place: StoreLocation }[];
   readonly helperImage?: string;
+  readonly hostRoots?: readonly string[];
   readonly recipients?: readonly string[];
   /** The base64 public keys of other controllers whose archives are trusted. */
   readonly trustedKeys?: readonly string[];

@@ -6,7 +6,7 @@ import { UsageError } from '../../core/usage-error.ts';
 import type { ArchiveOptions, DependencyOptions } from '../options.ts';
 
 export function parseArchives(config: Controller | null): Pick<DependencyOptions, 'archives'> {
-  const { helperImage, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
+  const { helperImage, hostRoots, recipients, restic, replicas = [], trustedKeys, ...main } = config?.archives ?? {};
   const place = parseStore(main, 'archives');
   const names = new Set<string>();
   for (const { name } of replicas) {
@@ -25,6 +25,7 @@ export function parseArchives(config: Controller | null): Pick<DependencyOptions
               place: parseStore(store, `archives.replicas.${name}`),
             })),
           }),
+      ...(hostRoots ? { hostRoots: hostRoots.map((root) => resolve(root)) } : {}),
       ...(helperImage ? { helperImage } : {}),
       ...(recipients ? { recipients } : {}),
       ...(trustedKeys ? { trustedKeys } : {}),

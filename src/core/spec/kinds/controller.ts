@@ -1,6 +1,7 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 import { type Static, Type } from 'typebox';
 import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
+import { HostPath } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
@@ -242,6 +243,12 @@ const Archives = Type.Object(
       }),
     ),
     restic: Type.Optional(Restic),
+    hostRoots: Type.Optional(
+      Type.Array(HostPath, {
+        maxItems: 100,
+        description: 'the host folders at or below which the `backup.hostPaths` of a stack may be read and restored',
+      }),
+    ),
     helperImage: Type.Optional(
       Type.String({
         pattern: '^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,400}$',
