@@ -12,6 +12,7 @@ const READY_MS = 30_000;
 const NOBODY = 65_534;
 
 export type ServerName =
+  | 'age'
   | 'minio'
   | 'vault'
   | 'sops'
@@ -102,7 +103,7 @@ const probeHttp = (path: string) => async (port: number) => {
 
 export const MINIO_KEYS = { accessKeyId: 'windlass-test', secretAccessKey: 'a-secret-of-the-tests' };
 
-/** Starts MinIO with an empty bucket named `archives`. */
+/** Starts MinIO with the empty buckets `archives` and `archives.example.test`. */
 export const startMinio = (path: string): Promise<RunningServer> =>
   start({
     path,
@@ -113,7 +114,10 @@ export const startMinio = (path: string): Promise<RunningServer> =>
       MINIO_BROWSER: 'off',
       MINIO_UPDATE: 'off',
     },
-    prepare: (folder) => mkdirSync(join(folder, 'data/archives'), { recursive: true }),
+    prepare: (folder) => {
+      for (const bucket of ['archives', 'archives.example.test'])
+        mkdirSync(join(folder, 'data', bucket), { recursive: true });
+    },
     probe: probeHttp('/minio/health/ready'),
   });
 

@@ -1,5 +1,9 @@
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RemoteObjects } from '../../src/adapters/archive/remote/remote-objects.ts';
 import { RemoteStore } from '../../src/adapters/archive/remote/remote-store.ts';
 import type { S3Config } from '../../src/adapters/archive/s3/s3-client.ts';
@@ -7,6 +11,13 @@ import { S3Objects } from '../../src/adapters/archive/s3/s3-objects.ts';
 import type { SftpConfig } from '../../src/adapters/archive/sftp/sftp-connection.ts';
 import { fingerprintHostKey, pinHostKey } from '../../src/adapters/archive/sftp/sftp-host-key.ts';
 import { SftpObjects } from '../../src/adapters/archive/sftp/sftp-objects.ts';
+import {
+  type AgeKey,
+  encryptObjects,
+  generateAgeKey,
+  locateEncrypted,
+} from '../adapters/archive/encryption/encryption-fixture.ts';
+import { chunksOf } from '../adapters/archive/store-fixture.ts';
 import { type Harness, MIB, pathOf, testArchiveStore } from '../contract/archive-store-contract.ts';
 import {
   findServerProgram,
@@ -31,10 +42,10 @@ function onServer<R extends RunningServer>(name: ServerName, start: (path: strin
 let folders = 0;
 
 /** Corrupts data through the object API, as another client with the same permissions could. */
-function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness {
+function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean, ageKey: AgeKey | null): Harness {
   const opened: RemoteStore[] = [];
   const again = () => {
-    const store = new RemoteStore({ objects: open() });
+    const store = new RemoteStore({ objects: ageKey === null ? open() : encryptObjects(open(), ageKey) });
     opened.push(store);
     return store;
   };
@@ -44,7 +55,7 @@ function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness 
     again,
     spoil: async (kind, digest, how) => {
       const objects = open();
-      const key = pathOf[kind](digest);
+      const key = ageKey === null ? pathOf[kind](digest) : locateEncrypted(ageKey, pathOf[kind](digest));
       if (how === 'gone') await objects.remove(key);
       else {
         const bytes = Buffer.from((await objects.read(key, 64 * 1024 * 1024)) ?? '');
@@ -59,12 +70,13 @@ function remoteHarness(open: () => RemoteObjects, knowsSpace: boolean): Harness 
   };
 }
 
-const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
+/** Each function picks a new folder, and returns a function that connects to it. */
+const SERVERS: Readonly<Record<string, () => Promise<() => RemoteObjects>>> = {
   's3 on MinIO': async () => {
     const { port } = await onServer('minio', startMinio);
     const place: S3Config = {
       endpoint: `http://127.0.0.1:${port}`,
-      bucket: 'archives',
+      bucket: 'archives.example.test',
       region: 'us-east-1',
       prefix: `fleet ${folders++}`,
       pathStyle: true,
@@ -72,7 +84,7 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       credentials: async () => MINIO_KEYS,
     };
     // The smallest part size that S3 allows makes the suite's largest blob use a multipart upload.
-    return remoteHarness(() => new S3Objects({ config: place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB }), false);
+    return () => new S3Objects({ config: place, partBytes: 5 * MIB, copyPartBytes: 5 * MIB, segmentBytes: 10 * MIB });
   },
   'sftp on OpenSSH': async () => {
     const { port, folder, username, clientKey, hostKey } = await onServer('sshd', startSshd);
@@ -84,8 +96,38 @@ const STORES: Readonly<Record<string, () => Promise<Harness>>> = {
       hostKeys: async () => pinHostKey(fingerprintHostKey(hostKey)),
       login: async () => ({ privateKey: clientKey }),
     };
-    return remoteHarness(() => new SftpObjects({ config: place }), true);
+    return () => new SftpObjects({ config: place });
   },
 };
 
-describe.each(Object.entries(STORES))('the archive store %s', (_name, make) => testArchiveStore(make));
+describe.each(Object.entries(SERVERS))('the archive store %s', (name, prepare) => {
+  const knowsSpace = name.startsWith('sftp');
+  describe('in plaintext', () => testArchiveStore(async () => remoteHarness(await prepare(), knowsSpace, null)));
+  describe('encrypted', () => {
+    testArchiveStore(async () => remoteHarness(await prepare(), knowsSpace, await generateAgeKey()));
+
+    it("holds files that the age tool decrypts with a recipient's key", async () => {
+      const [host, spare] = [await generateAgeKey(), await generateAgeKey()];
+      const objects = (await prepare())();
+      const store = new RemoteStore({ objects: encryptObjects(objects, host, [spare]) });
+      const folder = mkdtempSync(join(tmpdir(), 'wl-age-'));
+      onTestFinished(async () => {
+        await store.close();
+        rmSync(folder, { recursive: true });
+      });
+      const content = randomBytes(12 * MIB);
+      await store.putBlob(chunksOf(content));
+      const decryptFirst = async (prefix: string, identity: string | Buffer): Promise<Buffer> => {
+        const [first] = await objects.list(prefix);
+        writeFileSync(join(folder, 'key'), identity);
+        const input = (await objects.read(first!.key, 16 * MIB))!;
+        return execFileSync(findServerProgram('age').path, ['-d', '-i', join(folder, 'key')], {
+          input,
+          maxBuffer: 16 * MIB,
+        });
+      };
+      const storeKeys = await decryptFirst('age-v1/keys/', spare.identity);
+      expect(content.equals(await decryptFirst('age-v1/blobs/', storeKeys))).toBe(true);
+    });
+  });
+});
