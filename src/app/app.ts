@@ -3,6 +3,7 @@
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
 import { listArchives, showArchive } from './backups/list.ts';
@@ -102,6 +103,7 @@ export class App {
       create: expose(ctx, backUpStack),
       createGroup: expose(ctx, backUpGroup),
       list: expose(ctx, listArchives),
+      coverage: expose(ctx, listCoverage),
       show: exposeDetailed(ctx, showArchive),
       verify: expose(ctx, verifyArchives),
       drill: expose(ctx, drillStack),

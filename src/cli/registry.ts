@@ -2,6 +2,7 @@
 
 import type { Command } from './command.ts';
 import * as backups from './commands/backups/backups.ts';
+import { coverage } from './commands/backups/coverage.ts';
 import * as backupsRemove from './commands/backups/remove.ts';
 import * as replicas from './commands/backups/replicas.ts';
 import * as backupsTransfer from './commands/backups/transfer.ts';
@@ -80,6 +81,7 @@ export const COMMANDS: readonly Command[] = [
   backups.backup,
   backups.list,
   backups.show,
+  coverage,
   verifyBackups,
   backups.drill,
   backupsRemove.prune,

@@ -48,9 +48,9 @@ export class DrillSchedule {
       });
       updateDrillBackoff(ctx, name, null);
       log({
-        level: 'info',
+        level: result.outcome === 'partial' ? 'warning' : 'info',
         stack: name,
-        reason: 'Drilled',
+        reason: result.outcome === 'partial' ? 'DrillPartial' : 'Drilled',
         message: `archive ${result.archive.slice(0, 12)}: ${result.message}`,
       });
     } catch (error) {

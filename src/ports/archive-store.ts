@@ -23,6 +23,8 @@ export type ArchiveStoreEntry =
        */
       readonly sizeBytes: number;
       readonly blobs: number;
+      /** Set if the stack had data that the archive neither holds nor excludes on purpose. */
+      readonly partial?: true;
     }
   | {
       readonly kind: 'group';

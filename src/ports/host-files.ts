@@ -10,6 +10,8 @@ export interface MountSourceInfo {
   readonly kind: HostFileStat['kind'];
   readonly realPath: string;
   readonly inode: string;
+  /** Absent if the file system does not record it. */
+  readonly createdAtMs?: number;
   /** A file without content or a directory without entries. A directory that may not be listed is not empty. */
   readonly isEmpty: boolean;
 }

@@ -1,4 +1,5 @@
 // The validation, listing and verification logic that all archive stores share. Each store passes in its own I/O.
+
 import {
   type BlobRef,
   computeArchiveId,
@@ -8,6 +9,7 @@ import {
   type ParsedGroup,
   readManifest,
 } from '../../core/archive/manifest.ts';
+import { markPartial } from '../../core/archive/partial.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
@@ -71,7 +73,17 @@ export function summarizeManifest(parsed: ParsedManifest): ArchiveStoreEntry {
   const { stack, group, purpose, madeAtMs } = parsed.manifest;
   const blobs = listManifestBlobs(parsed);
   const sizeBytes = blobs.reduce((sum, blob) => sum + blob.sizeBytes, 0);
-  return { kind: 'archive', id, stack, group, purpose, madeAtMs, sizeBytes, blobs: blobs.length };
+  return {
+    kind: 'archive',
+    id,
+    stack,
+    group,
+    purpose,
+    madeAtMs,
+    sizeBytes,
+    blobs: blobs.length,
+    ...markPartial(parsed.manifest),
+  };
 }
 
 /** Damaged archives have no timestamp and sort last. */

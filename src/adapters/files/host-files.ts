@@ -56,6 +56,10 @@ export class LocalHostFiles implements HostFiles {
       kind: getFileKind(stats),
       realPath: (await unlessMissing(path, realpath(path))) ?? path,
       inode: String(stats.ino),
+      // Where there is no birth time, Node reports zero or the change time instead.
+      ...(stats.birthtimeNs > 0n && stats.birthtimeNs !== stats.ctimeNs
+        ? { createdAtMs: Number(stats.birthtimeMs) }
+        : {}),
       isEmpty: stats.isDirectory() ? await isEmptyDirectory(path) : stats.isFile() && stats.size === 0n,
     };
   }

@@ -2,6 +2,7 @@
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { backup } from '../../operations/backup/backup.ts';
 import { backupGroup, type GroupBackupResult } from '../../operations/backup/backup-group.ts';
+import { clearBackupFailures } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import type { BackupResult } from '../../state/records/backup.ts';
@@ -16,14 +17,18 @@ export async function backUpStack(
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
-  return backup(ctx, stack, { signal, note });
+  const result = await backup(ctx, stack, { signal, note });
+  clearBackupFailures(ctx, stack);
+  return result;
 }
 
 /** Archives each stack of a group, and stores a group manifest with their dependency graph. */
-export function backUpGroup(
+export async function backUpGroup(
   ctx: OperationContext,
   { group }: { readonly group: string },
   { signal, note }: Call,
 ): Promise<GroupBackupResult> {
-  return backupGroup(ctx, group, signal, note);
+  const result = await backupGroup(ctx, group, signal, note);
+  for (const { stack } of result.members) clearBackupFailures(ctx, stack);
+  return result;
 }

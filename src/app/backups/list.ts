@@ -1,6 +1,7 @@
 // Lists archives and reads their manifests.
 
 import type { ParsedArchive, ParsedGroup } from '../../core/archive/manifest.ts';
+import { markPartial } from '../../core/archive/partial.ts';
 import { ArchiveCatalog, type ListedArchive } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Detailed } from '../call.ts';
@@ -19,6 +20,8 @@ export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'list
 export interface ArchiveDescription {
   readonly id: string;
   readonly signedBy: string;
+  /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
+  readonly partial?: true;
   readonly manifest: (ParsedArchive | ParsedGroup)['manifest'];
 }
 
@@ -37,5 +40,9 @@ export async function showArchive(
 ): Promise<Detailed<ArchiveDescription, ParsedArchive | ParsedGroup>> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
   const { read, signedBy } = await catalog.show(await catalog.find(id));
-  return { result: { id: read.id, signedBy, manifest: read.manifest }, details: read };
+  const { partial } =
+    read.kind === 'archive'
+      ? markPartial(read.manifest)
+      : ((await catalog.list()).find(({ listed }) => listed.id === read.id) ?? {});
+  return { result: { id: read.id, signedBy, ...(partial ? { partial } : {}), manifest: read.manifest }, details: read };
 }

@@ -10,6 +10,7 @@ import {
   readReceiptRequest,
   readReceiptSignatures,
 } from '../../operations/requests/read-receipt.ts';
+import type { PartialArchive } from '../../operations/requests/request-omissions.ts';
 import { listRequestProgress, type RequestProgressItem } from '../../operations/requests/request-progress.ts';
 import { listSignerComments, type SignerComment } from '../../operations/trust/signer-comments.ts';
 import { loadTrust } from '../trust/status.ts';
@@ -30,6 +31,8 @@ export interface RequestView {
    * unknown or the request was not queried by ID.
    */
   readonly discards: readonly Discard[] | null;
+  /** The request's archives that leave out data. Only present if there are any and it is queried by ID. */
+  readonly partial?: readonly PartialArchive[];
   /** The results of the request's work so far. */
   readonly items: readonly RequestProgressItem[];
   /** The reasons that the signers gave. They are only included when the request is queried by ID. */
@@ -57,7 +60,10 @@ export async function listRequests(
       : only === undefined
         ? null
         : await readStoredDiscards(ctx, id);
-    views.set(id, { id, snapshot: trust.ledger.snapshot(id), evaluation, claimed, discards, items, said: reasons });
+    const request = only === undefined ? null : (claimed?.request ?? evaluation?.request);
+    const partial = request ? await findPartialArchives(ctx, request) : [];
+    const view = { id, snapshot: trust.ledger.snapshot(id), evaluation, claimed, discards, items, said: reasons };
+    views.set(id, partial.length > 0 ? { ...view, partial } : view);
   };
   const evaluations = new Map(trust.requests.map(({ id, evaluation }) => [id, evaluation]));
   for (const id of new Set([...trust.ledger.snapshots().map((request) => request.id), ...evaluations.keys()]))
@@ -74,6 +80,17 @@ async function findDiscards(ctx: OperationContext, request: SignedRequest): Prom
     return await listRequestDiscards(ctx, request, new AbortController().signal);
   } catch (error) {
     if (error instanceof Fault) return null;
+    throw error;
+  }
+}
+
+/** The archive of a finished request may have been removed. For a pending one, `discards` reports the failure. */
+async function findPartialArchives(ctx: OperationContext, request: SignedRequest): Promise<readonly PartialArchive[]> {
+  const { listPartialArchives } = await import('../../operations/requests/request-omissions.ts');
+  try {
+    return await listPartialArchives(ctx.deps, request);
+  } catch (error) {
+    if (error instanceof Fault) return [];
     throw error;
   }
 }

@@ -12,7 +12,7 @@ import { requireStack } from './lookup.ts';
 import { listStacks, type StackSummary } from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
-export interface StackStatus extends Omit<StackSummary, 'revision'> {
+export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
   /** Null if the stack has neither archives nor a backup schedule. */

@@ -2,6 +2,7 @@
 import type { Hold } from '../../core/state/applied.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import { isQuiescedByBackup } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
@@ -14,6 +15,8 @@ export interface StackSummary {
   readonly holds: readonly Hold[];
   /** The deployed commit, or null if the stack was never deployed. */
   readonly revision: string | null;
+  /** Absent if the stack has neither a backup nor a schedule. */
+  readonly backup?: BackupStatus;
 }
 
 export function listStacks(ctx: OperationContext): readonly StackSummary[] {
@@ -29,8 +32,11 @@ export function listStacks(ctx: OperationContext): readonly StackSummary[] {
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
+    ...withBackup(getBackupStatus(ctx, name)),
   }));
 }
+
+const withBackup = (backup: BackupStatus | null) => (backup ? { backup } : {});
 
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not

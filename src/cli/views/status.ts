@@ -21,6 +21,7 @@ export function formatStatuses(
   statuses: readonly StackSummary[],
   nowMs: number,
 ): string {
+  const hasBackups = statuses.some(({ backup }) => backup);
   const rows = statuses.map((status) => {
     const ready = findCondition(status, 'Ready');
     return [
@@ -31,11 +32,12 @@ export function formatStatuses(
       findCondition(status, 'Healthy')?.status ?? '-',
       findCondition(status, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
+      ...(hasBackups ? [status.backup?.state ?? '-'] : []),
       ready?.message ?? '',
     ];
   });
   return formatTable(
-    ['NAME', 'READY', 'REASON', 'REVISION', 'HEALTHY', 'DRIFTED', 'AGE', 'MESSAGE'],
+    ['NAME', 'READY', 'REASON', 'REVISION', 'HEALTHY', 'DRIFTED', 'AGE', ...(hasBackups ? ['BACKUP'] : []), 'MESSAGE'],
     rows,
     io.width,
     (cell, column, row) =>
@@ -102,7 +104,7 @@ function formatDrill(
 
 function formatBackup(
   io: Painter,
-  { schedule, nextMs, last, failing }: NonNullable<StackStatus['backup']>,
+  { schedule, nextMs, last, failing, overdueSinceMs }: NonNullable<StackStatus['backup']>,
   nowMs: number,
 ): [string, string][] {
   const rows: [string, string][] = [];
@@ -117,6 +119,10 @@ function formatBackup(
       'schedule',
       `${schedule} UTC${nextMs === null ? '' : `, next ${new Date(nextMs).toISOString().slice(0, 16)}Z`}`,
     ]);
+  if (last?.partial)
+    rows.push(['partial', io.paint('yellow', 'some data is left out; see `windlass backups coverage`')]);
+  if (overdueSinceMs !== null)
+    rows.push(['overdue', io.paint('red', `a backup was due ${formatAge(nowMs - overdueSinceMs)} ago`)]);
   if (failing)
     rows.push([
       'failing',

@@ -35,3 +35,7 @@ export const listUncoveredMounts = ({
 }: {
   readonly mounts?: readonly MountCoverage[];
 }): readonly MountCoverage[] => mounts.filter(({ status }) => status === 'uncovered');
+
+/** System paths that are often mounted without `:ro` but hold no service data. */
+export const SYSTEM_PATHS =
+  /^\/(?:dev|proc|sys|run(?!\/media\/)|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;

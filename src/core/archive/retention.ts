@@ -18,6 +18,8 @@ export interface RetentionCandidate {
   readonly readAtMs?: number | null;
   /** A damaged archive does not count toward `keep`, so it cannot displace an intact one. */
   readonly isDamaged?: boolean;
+  /** What happened to the stack's data after this archive, if later ones lack it. */
+  readonly loss?: string | undefined;
 }
 
 export interface RetentionInput {
@@ -85,6 +87,8 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   const lastVerified = archives.find((archive) => typeof archive.readAtMs === 'number');
   if (lastVerified) addReason(lastVerified.id, 'the newest that passed verification');
   for (const archive of archives) {
+    if (archive.loss !== undefined)
+      addReason(archive.id, `the last backup before ${archive.loss}; delete it with \`windlass backups remove\``);
     const pin = pins.get(archive.id);
     if (pin !== undefined) addReason(archive.id, `pinned by ${pin}`);
     if (archive.purpose === 'safety' && nowMs - archive.madeAtMs < (input.safetyMs ?? SAFETY_RETENTION_MS))

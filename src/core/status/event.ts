@@ -12,6 +12,7 @@ export type EventReason =
   | 'DriftEnded'
   | 'Drilled'
   | 'DrillFailed'
+  | 'DrillPartial'
   | 'EngineRecovered'
   | 'FileConflictResolved'
   | 'FilesAhead'

@@ -1,4 +1,5 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
+import { type BackupContents, findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
 import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
@@ -22,6 +23,8 @@ type Archive = Extract<ArchiveStoreEntry, { kind: 'archive' }>;
 
 export interface ListedArchive {
   readonly listed: ArchiveStoreEntry;
+  /** Set if the archive, or a member of the group, leaves out some of its stack's data. */
+  readonly partial?: true;
   /** When the archive last passed `backups verify`, or null if it never has. */
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
@@ -69,6 +72,9 @@ export class ArchiveCatalog {
     const entries = await this.#archiveStore.list();
     const replicas = listReplicaStatuses(this.#deps);
     const findStack = entries.some(({ kind }) => kind === 'damaged') ? this.#buildStackLookup(entries) : () => null;
+    const partialIds = new Set(entries.flatMap((entry) => (entry.kind === 'archive' && entry.partial ? entry.id : [])));
+    const isPartial = (entry: ArchiveStoreEntry): boolean =>
+      entry.kind === 'group' ? entry.members.some(({ archive }) => partialIds.has(archive)) : partialIds.has(entry.id);
     return entries
       .filter(
         (entry) =>
@@ -77,7 +83,9 @@ export class ArchiveCatalog {
       .map((listed) => ({
         listed,
         readAtMs: this.#deps.state.archive.verifiedAtMs.get(listed.id),
-        verifiedAtMs: this.#deps.state.archive.drilledAtMs.get(listed.id),
+        ...(isPartial(listed) ? { partial: true as const } : {}),
+        // An earlier version recorded the drill of a partial archive as passed.
+        verifiedAtMs: isPartial(listed) ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
         damagedAtMs: this.#isReplica ? null : this.#deps.state.archive.damagedAtMs.get(listed.id),
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
@@ -169,9 +177,12 @@ export class ArchiveCatalog {
     const decisions: (RetentionDecision & { stack: string })[] = [];
     for (const [name, archives] of byStack) {
       const declared = snapshot.fleet.stacks.get(name);
+      const keep = (declared ? getBackupSettings(declared).keep : null) ?? null;
+      const candidates = archives.map((entry) => this.#toRetentionCandidate(entry));
+      const losses = keep === null ? new Map<string, string>() : await this.#findLosses(candidates);
       for (const decision of decideRetention({
-        archives: archives.map((entry) => this.#toRetentionCandidate(entry)),
-        keep: (declared ? getBackupSettings(declared).keep : null) ?? null,
+        archives: candidates.map((candidate) => ({ ...candidate, loss: losses.get(candidate.id) })),
+        keep,
         pins,
         nowMs: this.#deps.clock.nowMs(),
       }))
@@ -307,6 +318,22 @@ export class ArchiveCatalog {
       readAtMs: this.#deps.state.archive.verifiedAtMs.get(id),
       isDamaged: !this.#isReplica && this.#deps.state.archive.damagedAtMs.get(id) !== null,
     };
+  }
+
+  /** Uses only the store's manifests, because the state may have been lost together with the data. */
+  async #findLosses(candidates: readonly RetentionCandidate[]): Promise<ReadonlyMap<string, string>> {
+    const backups: BackupContents[] = [];
+    for (const { id, purpose, isDamaged } of candidates) {
+      if (purpose !== 'backup' || isDamaged) continue;
+      try {
+        const read = readManifest((await this.#archiveStore.manifest(id)).bytes);
+        if (read.kind === 'archive') backups.push({ id, ...read.manifest });
+      } catch (error) {
+        // Another process has removed the archive since the listing.
+        if (!(error instanceof Fault && error.code === 'ARCHIVE_MISSING')) throw error;
+      }
+    }
+    return findLastBeforeLoss(backups);
   }
 
   /** Maps each archive that a deployed stack or running operation needs to a description of that use. */

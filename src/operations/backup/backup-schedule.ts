@@ -1,13 +1,19 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
+import { findMissedBackup } from '../../core/status/backup-health.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
-import type { FailingBackup, LastBackup } from '../../state/records/backup.ts';
+import { isLockedExclusively } from '../../state/leases.ts';
+import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getBackupSettings } from './backup-settings.ts';
 
 export interface BackupStatus {
+  /** The first that applies. `pending` means that the first backup is not due yet. */
+  readonly state: 'failing' | 'overdue' | 'pending' | 'partial' | 'ok';
+  /** The scheduled time that was missed, or null if no backup is overdue. */
+  readonly overdueSinceMs: number | null;
   /** The cron expression in UTC, or null if no controller has recorded a schedule. */
   readonly schedule: string | null;
   readonly nextMs: number | null;
@@ -37,7 +43,10 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   const schedule = await resolveSchedule(ctx, snapshot, name);
   let stored = deps.state.stack.backupSchedules.get(name);
   if (schedule === null) {
-    if (stored) state.stack.backupSchedules.delete(name);
+    if (stored) {
+      state.stack.backupSchedules.delete(name);
+      state.stack.backupFailures.delete(name);
+    }
     return false;
   }
   const nowMs = clock.nowMs();
@@ -69,13 +78,32 @@ export function recordBackupFailure({ deps }: OperationContext, name: string, fa
 export const clearBackupFailures = ({ deps: { state } }: OperationContext, name: string): void =>
   state.stack.backupFailures.delete(name);
 
-/** Reads only the stored state. It contacts neither git nor the archive store. */
-export function getBackupStatus({ deps }: OperationContext, name: string): BackupStatus | null {
+/**
+ * Reads only the stored state. It contacts neither git nor the archive store. `declared` applies if no controller has
+ * recorded a schedule.
+ */
+export function getBackupStatus(
+  { deps }: OperationContext,
+  name: string,
+  declared?: StoredBackupSchedule,
+): BackupStatus | null {
   const last = deps.state.stack.lastBackups.get(name);
   const failing = deps.state.stack.backupFailures.get(name);
-  const schedule = deps.state.stack.backupSchedules.get(name)?.schedule ?? null;
+  const stored = deps.state.stack.backupSchedules.get(name) ?? declared;
+  const schedule = stored?.schedule ?? null;
   if (last === null && failing === null && schedule === null) return null;
+  const missedMs = stored
+    ? findMissedBackup(stored.schedule, last?.atMs ?? stored.sinceMs, last?.durationMs ?? 0, deps.clock.nowMs())
+    : null;
+  // A backup holds the lease exclusively, and the first one may take hours.
+  const isRunning = () =>
+    isLockedExclusively(deps, name) &&
+    deps.store.runs({ stack: name, outcome: 'running' }).some(({ operation }) => operation === 'backup');
+  const overdueSinceMs = missedMs === null || isRunning() ? null : missedMs;
+  const lastState = last === null ? 'pending' : last.partial ? 'partial' : 'ok';
   return {
+    state: failing ? 'failing' : overdueSinceMs === null ? lastState : 'overdue',
+    overdueSinceMs,
     schedule,
     nextMs: schedule === null ? null : nextRunMs(schedule, deps.clock.nowMs()),
     last: last && {

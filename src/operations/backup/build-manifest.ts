@@ -21,6 +21,7 @@ import type { HookSubject } from '../hooks/load-revision.ts';
 import { withoutOmittedFiles } from '../resolve/paths.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
+import { describeDataOrigin } from './data-origin.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
@@ -113,16 +114,18 @@ export async function buildManifest(
     ),
     files,
     images: desired.services.map((service) => {
-      const image = findObservedImage(index, deployedImages[service.name]?.id ?? service.image);
+      const pin = deployedImages[service.name];
+      const image = findObservedImage(index, pin?.id ?? service.image);
       return {
         service: service.name,
         reference: service.image,
-        digest: image?.digests[0] ?? null,
-        imageId: image?.id ?? null,
+        digest: pin?.digest ?? image?.digests[0] ?? null,
+        imageId: image?.id ?? (pin?.digest ? pin.id : null),
       };
     }),
     volumes,
     mounts: [...capture.mounts],
+    ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double')),
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
     vault: await sealVaultValues(deps, subject, put),
     boot,

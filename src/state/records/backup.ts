@@ -5,6 +5,8 @@ export interface BackupResult {
   readonly archive: string;
   readonly sizeBytes: number;
   readonly payloads: number;
+  /** Set if the stack has data that the archive neither holds nor excludes on purpose. */
+  readonly partial?: true;
 }
 
 /** The latest successful backup of a stack. */

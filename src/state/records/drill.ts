@@ -17,7 +17,8 @@ export interface ActiveDrillRecord {
 export interface LastDrill {
   /** The archive ID, or an empty string if no archive was found. */
   readonly archive: string;
-  readonly outcome: 'verified' | 'failed';
+  /** `partial` means that the drill passed, but an archive leaves out some of its stack's data. */
+  readonly outcome: 'verified' | 'partial' | 'failed';
   /** The error code, or an empty string on success. */
   readonly code: string;
   /** The summary or error message, with secrets redacted. */

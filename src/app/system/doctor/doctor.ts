@@ -3,6 +3,7 @@
 import { ArchiveCatalog } from '../../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import type { Call } from '../../call.ts';
+import { checkBackups } from './backup-check.ts';
 import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
 
@@ -39,6 +40,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   if (archives) results.push(...(await checkEncryption(archives)));
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
+  results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));
   return results;

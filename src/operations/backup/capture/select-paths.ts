@@ -1,6 +1,8 @@
 // Decides which mounted folders and files a backup reads: those of the project, of the overlay and of the host.
+
 import { basename, dirname, join, relative } from 'node:path';
 import type { Verdict } from '../../../core/archive/coverage.ts';
+import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import { Fault } from '../../../core/fault.ts';
 import {
   type BackupDataSource,
@@ -18,10 +20,6 @@ import { getDecryptedDir } from '../../sops/plaintext.ts';
 import { CAPTURED, type CaptureInput, type DataLocation, escapeTarGlob, excluded, uncovered } from './data-location.ts';
 import { findHostPathObstacle, resolveRealPath } from './host-roots.ts';
 import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
-
-/** System paths that are often mounted without `:ro` but hold no service data. */
-export const SYSTEM_PATHS =
-  /^\/(?:dev|proc|sys|run(?!\/media\/)|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
 
 interface MountedPath {
   readonly type: 'project-path' | 'overlay-path' | 'host-path';

@@ -1,5 +1,6 @@
 // Tests the newest backups of a stack and its providers: restores them in isolation, runs the `test` hooks and cleans
 // up.
+import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
@@ -66,8 +67,14 @@ export async function drill(parent: OperationContext, stack: string, options: Dr
     store.putRun(run);
     let archive = '';
     try {
-      const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, (id) => (archive = id), hooks);
-      return recordResult(deps, run, { archive, outcome: 'verified', code: '', message: summary }, finishRun);
+      const members = await listDrillMembers(deps, stack, (id) => (archive = id));
+      const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, members, hooks);
+      const uncovered = members.find((member) => member.stack === stack)?.uncovered ?? [];
+      const result: Pick<LastDrill, 'outcome' | 'message'> =
+        uncovered.length === 0
+          ? { outcome: 'verified', message: summary }
+          : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
+      return recordResult(deps, run, { archive, code: '', ...result }, finishRun);
     } catch (error) {
       const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
       if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
@@ -90,6 +97,12 @@ export async function drill(parent: OperationContext, stack: string, options: Dr
   });
 }
 
+const DRILL_EVENTS = {
+  verified: { level: 'info', reason: 'Drilled' },
+  partial: { level: 'warning', reason: 'DrillPartial' },
+  failed: { level: 'error', reason: 'DrillFailed' },
+} as const;
+
 function recordResult(
   deps: Dependencies,
   run: RunRecord,
@@ -111,12 +124,11 @@ function recordResult(
   const prefix = result.archive === '' ? '' : `archive ${result.archive.slice(0, 12)}: `;
   publishEvent(deps, {
     stack,
-    level: isVerified ? 'info' : 'error',
-    reason: isVerified ? 'Drilled' : 'DrillFailed',
+    ...DRILL_EVENTS[result.outcome],
     message: `${prefix}${result.message}`,
     revision: run.revision,
   });
-  finishRun(isVerified ? 'succeeded' : 'failed', `${prefix}${result.message}`);
+  finishRun(result.outcome === 'failed' ? 'failed' : 'succeeded', `${prefix}${result.message}`);
   return last;
 }
 
@@ -126,12 +138,11 @@ async function restoreAndTest(
   stack: string,
   id: string,
   { signal, note = () => {} }: DrillOptions,
-  onArchive: (archive: string) => void,
+  order: readonly DrillMember[],
   hooks: HookRecord[],
 ): Promise<string> {
   const { deps } = ctx;
   const { store, state, clock } = deps;
-  const order = await listDrillMembers(deps, stack, onArchive);
   const members = order.map((member) => ({ ...member, scratch: toDrillName(member.stack) }));
   await assertNamesFree(ctx, members);
   const names = members.flatMap(({ scratch }) => [toFirstBootName(scratch), scratch]);
@@ -188,6 +199,7 @@ interface DrillMember {
   readonly archive: string;
   /** Maps each plug to its provider stack. */
   readonly providers: Readonly<Record<string, string>>;
+  readonly uncovered: readonly string[];
 }
 
 /** Lists providers first, each with its newest backup. A drill never connects to a live provider. */
@@ -218,7 +230,7 @@ async function listDrillMembers(
     const { manifest } = await readArchive(archives, newest.id);
     const providers = Object.fromEntries(Object.entries(manifest.integrate).map(([key, edge]) => [key, edge.provider]));
     for (const [key, provider] of Object.entries(providers)) await add(provider, key);
-    members.push({ stack: name, archive: newest.id, providers });
+    members.push({ stack: name, archive: newest.id, providers, uncovered: describeUncoveredData(manifest) });
   };
   await add(stack, null);
   return members;

@@ -20,7 +20,7 @@ import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.
 
 export type RecoverRequest = Pick<
   Recover,
-  'stacks' | 'archive' | 'rename' | 'ports' | 'skipIntegration' | 'safety' | 'then'
+  'stacks' | 'archive' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
 >;
 
 export type RecoverPlanResult =
@@ -147,7 +147,7 @@ function listEdges(
 const planMember = (
   ctx: OperationContext,
   node: RecoverNode,
-  { ports, skipIntegration, safety, then }: RecoverRequest,
+  { ports, skipIntegration, images, safety, then }: RecoverRequest,
   plannedProviders: ReadonlyMap<string, string>,
   signal: AbortSignal,
 ) => {
@@ -158,6 +158,7 @@ const planMember = (
     integrate: node.integrate,
     ...(ports?.[node.stack] ? { ports: ports[node.stack] } : {}),
     ...(skipIntegration ? { skipIntegration } : {}),
+    ...(images ? { images } : {}),
     ...(safety ? { safety } : {}),
     ...(then ? { then } : {}),
   };

@@ -1,0 +1,39 @@
+// Shows which of the writable mounts the next backup would hold.
+import type { MountCoverage } from '../../core/archive/coverage.ts';
+import { Fault } from '../../core/fault.ts';
+import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { listMountCoverage } from '../../operations/backup/capture/plan-capture.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isTemporaryStack } from '../../operations/reconcile/request-stacks.ts';
+import type { Call } from '../call.ts';
+import { requireStack } from '../stacks/lookup.ts';
+
+export interface StackCoverage {
+  readonly stack: string;
+  readonly mounts: readonly MountCoverage[];
+  /** Why the mounts are unknown, or null. */
+  readonly fault: { readonly code: string; readonly message: string; readonly help: string } | null;
+}
+
+/** Covers every deployed stack by default. A stack that cannot be read does not hide the others. */
+export async function listCoverage(
+  ctx: OperationContext,
+  { stack: only }: { readonly stack?: string | undefined },
+  { signal }: Call,
+): Promise<readonly StackCoverage[]> {
+  const { store, state } = ctx.deps;
+  if (only !== undefined) {
+    await requireStack(ctx, only);
+    if (store.applied(only) === null) throw stackNotDeployedFault(only);
+  }
+  const deployed = store.allApplied().filter((applied) => !isTemporaryStack(state, applied));
+  const results: StackCoverage[] = [];
+  for (const stack of only === undefined ? deployed.map((applied) => applied.stack).sort() : [only])
+    try {
+      results.push({ stack, mounts: await listMountCoverage(ctx, stack, signal), fault: null });
+    } catch (error) {
+      if (!(error instanceof Fault) || signal.aborted || error.code === 'ENGINE_UNREACHABLE') throw error;
+      results.push({ stack, mounts: [], fault: { code: error.code, message: error.message, help: error.help } });
+    }
+  return results;
+}

@@ -1,0 +1,53 @@
+// Reports the stacks whose backups fail, are overdue or leave data out.
+import { plural } from '../../../core/plural.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
+import { type BackupStatus, getBackupStatus } from '../../../operations/backup/backup-schedule.ts';
+import { getBackupSettings } from '../../../operations/backup/backup-settings.ts';
+import type { OperationContext } from '../../../operations/context.ts';
+import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
+import type { CheckResult } from './check-result.ts';
+
+const CHECK = 'backups';
+
+/** Returns one result for each stack with a problem, or else a single one. It returns none if nothing is backed up. */
+export async function checkBackups(ctx: OperationContext): Promise<readonly CheckResult[]> {
+  const { store, clock } = ctx.deps;
+  // The `source` check reports an unreadable fleet. The stored schedules still apply then.
+  const snapshot = await readCurrentFleet(ctx).catch(() => null);
+  const statuses = store.allApplied().flatMap(({ stack, atMs }) => {
+    const declared = snapshot?.fleet.stacks.get(stack);
+    const schedule = declared && getBackupSettings(declared).schedule;
+    const status = getBackupStatus(ctx, stack, schedule === undefined ? undefined : { schedule, sinceMs: atMs });
+    return status ? [{ stack, status }] : [];
+  });
+  const problems = statuses.flatMap(({ stack, status }) => describeProblem(stack, status, clock.nowMs()) ?? []);
+  if (problems.length > 0 || statuses.length === 0) return problems;
+  return [{ check: CHECK, ok: true, says: `${plural(statuses.length, 'stack')}, none failing or overdue`, help: '' }];
+}
+
+function describeProblem(stack: string, status: BackupStatus, nowMs: number): CheckResult | null {
+  const { state, failing, overdueSinceMs, last } = status;
+  const lastText = last ? `the last one is ${formatAge(nowMs - last.atMs)} old` : 'it has no backup yet';
+  if (state === 'failing' && failing)
+    return {
+      check: CHECK,
+      ok: false,
+      says: `backups of ${stack} have been failing for ${formatAge(nowMs - failing.sinceMs)}, and ${lastText}: ${failing.code}: ${failing.message}`,
+      help: `fix the cause, then run \`windlass backup ${stack}\``,
+    };
+  if (overdueSinceMs !== null)
+    return {
+      check: CHECK,
+      ok: false,
+      says: `the backup of ${stack} was due ${formatAge(nowMs - overdueSinceMs)} ago, and ${lastText}`,
+      help: `run \`windlass backup ${stack}\`, and check that \`windlass run\` or its timer is running`,
+    };
+  if (state !== 'partial') return null;
+  return {
+    check: CHECK,
+    ok: true,
+    warning: true,
+    says: `the last backup of ${stack} is partial: it leaves out some of the stack's data`,
+    help: `run \`windlass backups coverage ${stack}\``,
+  };
+}

@@ -1,0 +1,67 @@
+// Finds the backups after which a stack lost its data. A stack that is redeployed empty keeps producing valid backups,
+// which would otherwise displace the last one that is worth restoring.
+import type { Manifest } from './manifest.ts';
+import type { PayloadRecord } from './payload.ts';
+
+export type BackupContents = Pick<Manifest, 'madeAtMs' | 'payloads' | 'dataCreatedAt' | 'restoredFrom'> & {
+  readonly id: string;
+};
+
+/** The key of a volume or folder in `dataCreatedAt`. */
+export const toDataKey = ({ kind, name }: { readonly kind: string; readonly name: string }): string =>
+  // A restore may have moved a folder below a generation prefix.
+  `${kind} ${name.replace(/^\.generation-\d+\//, '')}`;
+
+/** A tar always has an entry for its root. */
+const hasData = ({ kind, entries }: PayloadRecord): boolean => kind === 'file' || entries.count > 1;
+
+/** Returns the reason to keep each such backup, by ID. `backups` are the intact backups of one stack, in any order. */
+export function findLastBeforeLoss(backups: readonly BackupContents[]): ReadonlyMap<string, string> {
+  const oldestFirst = backups.toSorted((a, b) => a.madeAtMs - b.madeAtMs);
+  const reasons = new Map<string, string>();
+  for (const [index, backup] of oldestFirst.entries()) {
+    const later = oldestFirst.slice(index + 1);
+    const [next] = later;
+    if (!next || !backup.payloads.some(hasData)) continue;
+    const loss = findShrinkage(backup, next, later) ?? findReplacement(backup, next, later);
+    if (loss !== null) reasons.set(backup.id, loss);
+  }
+  return reasons;
+}
+
+/** This finds a service that initialised new storage, however much it wrote there. */
+function findReplacement(
+  backup: BackupContents,
+  next: BackupContents,
+  later: readonly BackupContents[],
+): string | null {
+  const isRestored = next.restoredFrom !== undefined && next.restoredFrom !== backup.restoredFrom;
+  if (isRestored || later.some(({ restoredFrom }) => restoredFrom === backup.id)) return null;
+  for (const [key, createdAt] of Object.entries(next.dataCreatedAt ?? {})) {
+    const before = backup.dataCreatedAt?.[key];
+    const payload = backup.payloads.find((candidate) => toDataKey(candidate) === key);
+    // A database that is archived as a dump has no payload of its own.
+    if (payload ? !hasData(payload) : before === undefined) continue;
+    if (before === undefined ? Date.parse(createdAt) > backup.madeAtMs : before !== createdAt)
+      return `${key} was recreated`;
+  }
+  return null;
+}
+
+/**
+ * This finds data that was deleted in place. The backup is released once the data has grown back, so that a spool or a
+ * cache that fills and empties does not keep every backup.
+ */
+function findShrinkage(backup: BackupContents, next: BackupContents, later: readonly BackupContents[]): string | null {
+  for (const payload of backup.payloads.filter(hasData)) {
+    const key = toDataKey(payload);
+    const findSame = ({ payloads }: BackupContents) => payloads.find((candidate) => toDataKey(candidate) === key);
+    const holdsShare = (other: PayloadRecord | undefined, share: number): boolean =>
+      other !== undefined && hasData(other) && other.plainBytes >= payload.plainBytes * share;
+    const successor = findSame(next);
+    // A stack may stop archiving one of its volumes on purpose.
+    const hasShrunk = successor ? !holdsShare(successor, 0.1) : !next.payloads.some(hasData);
+    if (hasShrunk && !later.some((other) => holdsShare(findSame(other), 0.5))) return `${key} was emptied`;
+  }
+  return null;
+}

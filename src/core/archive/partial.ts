@@ -1,0 +1,31 @@
+// Finds the data that an archive leaves out without having been told to. Such an archive is partial.
+import { listUncoveredMounts, SYSTEM_PATHS } from './coverage.ts';
+import type { Manifest } from './manifest.ts';
+
+/**
+ * Before version 4, a manifest named such data only in these sentences, which are therefore part of the stored format.
+ * They do not say whether a mount was writable, so a read-only host folder counts too.
+ */
+const LEGACY_OMISSIONS = [
+  /^volume \S+ is external$/,
+  /^the anonymous volume at /,
+  /^(?<path>\/.*) of \S+ lies outside of the project$/,
+  /^(?<path>\/.*), mounted by \S+, is outside the project$/,
+  /^changes that a service made to the mounted file /,
+  /^\/.* is (?:the whole overlay|outside the overlay|mounted through a committed link|a single mounted file|shared with .*)$/,
+];
+
+/** Returns one description for each omission. */
+export function describeUncoveredData(manifest: Pick<Manifest, 'mounts' | 'notCaptured'>): readonly string[] {
+  if (manifest.mounts) return [...new Set(listUncoveredMounts(manifest).map(({ detail }) => detail))];
+  return manifest.notCaptured.filter((omission) =>
+    LEGACY_OMISSIONS.some((pattern) => {
+      const match = pattern.exec(omission);
+      return match !== null && !SYSTEM_PATHS.test(match.groups?.['path'] ?? '');
+    }),
+  );
+}
+
+/** Spread this into a result. The field is absent for a complete archive. */
+export const markPartial = (manifest: Pick<Manifest, 'mounts' | 'notCaptured'>): { readonly partial?: true } =>
+  describeUncoveredData(manifest).length > 0 ? { partial: true } : {};
