@@ -122,6 +122,8 @@ export interface ContainerEngine {
   /** Stops and removes a container. Succeeds if it was already removed. */
   remove(id: string, signal: AbortSignal): Promise<void>;
   update(id: string, resources: Resources, signal: AbortSignal): Promise<void>;
+  /** `policy` has the form of `Resources.restart`. The container's limits and state are unchanged. */
+  setRestartPolicy(id: string, policy: string, signal: AbortSignal): Promise<void>;
   connect(id: string, network: string, aliases: readonly string[], signal: AbortSignal): Promise<void>;
   disconnect(id: string, network: string, signal: AbortSignal): Promise<void>;
   removeNetwork(id: string, signal: AbortSignal): Promise<void>;

@@ -1,6 +1,7 @@
 // Reads a volume or folder as a tar stream, and restores such a stream into a new target, which it then verifies.
 // An incomplete read fails, and a live volume is never written to.
 import type { PayloadRecord } from '../core/archive/payload.ts';
+import type { DataMover } from './data-mover.ts';
 
 /** The volume or folder to read. A folder must not resolve to a path outside the project folder `within`. */
 export type PayloadSource =
@@ -96,7 +97,7 @@ export interface Disk {
   readonly freeBytes: number;
 }
 
-export interface Payloads {
+export interface Payloads extends DataMover {
   /** Faults: PAYLOAD_MISSING, PAYLOAD_FAILED, PAYLOAD_CHANGED, PAYLOAD_STALLED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*. */
   read(source: PayloadSource, options: ReadPayloadOptions): PayloadReading;
   /**

@@ -1,5 +1,5 @@
-// Tracks which volumes and folders hold a stack's data. A restore writes a new generation and switches to it in one
-// write.
+// Names the volumes and folders into which a restore stages data, and tracks those that a stack uses in place of its
+// declared ones.
 
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
@@ -25,6 +25,13 @@ export function clearGenerationVolumes(state: State, stack: string): void {
 export const mergeGenerations = (before: Generation | null, after: Generation): Generation => ({
   volumes: { ...before?.volumes, ...after.volumes },
   folders: { ...before?.folders, ...after.folders },
+  ...(before?.declared
+    ? {
+        declared: Object.fromEntries(
+          Object.entries(before.declared).filter(([key]) => !Object.hasOwn(after.volumes, key)),
+        ),
+      }
+    : {}),
 });
 
 /** Each generation has its own directory inside the stack's tree, where backups can find it. */
@@ -34,6 +41,9 @@ export const generationFolder = (number: number, path: string): string => `.gene
 export const stripGenerationPrefix = (path: string): string => path.replace(GENERATION_FOLDER, '');
 export const generationVolume = (project: string, key: string, number: number): string =>
   `${project}_${key}_g${number}`;
+
+/** Names the volume that receives the contents that a staged volume replaces. */
+export const toRetainedVolumeName = (staged: string): string => staged.replace(/(_g\d+)?$/, '_before$1');
 
 /** Returns the highest generation number among the stack's live and retained data, or 0 if there is none. */
 export function findNewestGeneration(state: State, stack: string): number {
@@ -50,7 +60,7 @@ export function findNewestGeneration(state: State, stack: string): number {
 }
 
 /** Returns 0 if the volume or folder name has no generation number. */
-const parseGenerationNumber = (name = ''): number => Number(/(?:_g|\.generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
+const parseGenerationNumber = (name = ''): number => Number(/(?:_g|[./]generation-)(\d+)(?:\/|$)/.exec(name)?.[1] ?? 0);
 
 /**
  * Rebuilds the generation record from Docker after the state was lost or replaced by an older copy. Otherwise the next
@@ -66,13 +76,24 @@ export function rediscoverGeneration(state: State, stack: string, treeDir: strin
   if (newer.length === 0) return;
   // Ignore the data of restores that have a record: they may still be staging or rolling back.
   const restores = state.request.restores.list();
+  if (restores.some(({ plan, endedAtMs }) => plan.target === stack && endedAtMs === 0)) return;
+  // A later restore has replaced such data, and returned the stack to its declared name.
+  const isReplaced = (key: string, name: string): boolean =>
+    state.volume.retained.get(name) !== null ||
+    state.volume.retained.get(`${treeDir}/${name}`) !== null ||
+    index.observed.volumes.some(
+      (volume) =>
+        volume.name.startsWith(`${stack}_${key}_before_g`) &&
+        parseGenerationNumber(volume.name) >= parseGenerationNumber(name),
+    );
   const unknown = newer
+    .filter(({ key, name }) => !isReplaced(key, name))
     .filter(
       ({ kind, key, name }) =>
         !restores.some(({ plan }) => plan.target === stack && plan.generation[kind][key] === name),
     )
     .sort((a, b) => parseGenerationNumber(a.name) - parseGenerationNumber(b.name));
-  const newest = (kind: keyof Generation) =>
+  const newest = (kind: 'volumes' | 'folders') =>
     Object.fromEntries(unknown.filter((entry) => entry.kind === kind).map(({ key, name }) => [key, name]));
   if (unknown.length > 0)
     putGeneration(state, stack, mergeGenerations(stored, { volumes: newest('volumes'), folders: newest('folders') }));

@@ -3,6 +3,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Fault } from '../core/fault.ts';
 
 export interface LeaseGuard {
+  /** The stacks that an operation has leased together. */
+  readonly stacks?: readonly string[];
   /** Aborts with a LOCK_HELD fault when the lease is lost. A lost lease is never regained. */
   readonly lost: AbortSignal;
   /** Reads the store, and throws if the lease is lost or cannot be read. */

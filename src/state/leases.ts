@@ -48,8 +48,22 @@ export function acquireLeases(
       lease.release();
     }
   };
+  const switchLocks = stacks.length === 0 ? [] : deps.state.request.switchLocks.list();
   try {
     for (const stack of stacks.toSorted()) {
+      const switching = switchLocks.find(({ dependents }) => dependents.includes(stack));
+      if (switching)
+        throw new Fault(
+          'LOCK_HELD',
+          `stack ${stack} is locked until restore ${switching.restore} ends: it shares data with ${switching.stack}`,
+          {
+            data: {
+              stack,
+              restore: switching.restore,
+              cure: 'keep the controller running: it finishes the restore or rolls it back',
+            },
+          },
+        );
       const existing = heldLeases.get(stack);
       if (existing && (exclusive || outermost || existing.isExclusive))
         throw new Fault('LOCK_HELD', `stack ${stack} is locked by another operation of this process`, {

@@ -31,6 +31,7 @@ export const findLease = (store: Store, stack: string): Lease | undefined => rea
 
 /** Guards all leases of an operation with one signal, and with one read of the store for each check. */
 export const combineLeases = (store: Store, leases: readonly StackLease[]): LeaseGuard => ({
+  stacks: leases.map((lease) => lease.stack),
   lost: AbortSignal.any(leases.map((lease) => lease.lost)),
   assertHeld() {
     this.lost.throwIfAborted();

@@ -14,6 +14,7 @@ import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports
 import type { Scope, Vault } from '../../src/ports/vault.ts';
 import { State } from '../../src/state/state.ts';
 import { CrashError } from './docker/world.ts';
+import { SimDataMover } from './sim-data-mover.ts';
 import { type SimDependencies, SimEnvironment } from './sim-environment.ts';
 
 export const never = new AbortController().signal;
@@ -78,6 +79,7 @@ export class RestoreWorld {
   readonly archives: DirStore;
   /** The text content of each volume. */
   readonly data = new Map<string, string>();
+  readonly mover = new SimDataMover(this.data, (name) => this.sim.world.engine.volumes.has(name));
   readonly secrets = new Map<string, string>();
   /** The policy of each generated secret: `<scope> <key>` maps to `<length> <alphabet>`. */
   readonly policies: Record<string, string> = {};
@@ -187,7 +189,10 @@ export class RestoreWorld {
       engine.addVolume(target.name, { ...target.labels });
       return target.name;
     };
+    const copy = this.process.guard('payloads', { continueCopy() {} }, () => true);
+    const { renamedAway } = this.mover;
     return {
+      ...this.mover.open(() => copy.continueCopy()),
       read: (source) => {
         const text = source.kind === 'volume' ? (data.get(source.name) ?? '') : '';
         const facts = {
@@ -216,6 +221,7 @@ export class RestoreWorld {
       async removeVolume(name) {
         engine.removeVolume(name);
         data.delete(name);
+        renamedAway.delete(name);
       },
       inspectVolume,
       volumeSizeBytes: async () => 3 * 1024 * 1024,

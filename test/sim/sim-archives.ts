@@ -95,6 +95,12 @@ export class SimArchives {
         return { stream: stream(), done };
       },
       write: refuse,
+      findMoveMethod: async () => 'rename',
+      findContents: refuse,
+      clearData: refuse,
+      removePath: refuse,
+      renameData: refuse,
+      copyData: refuse,
       createVolume: refuse,
       removeVolume: refuse,
       inspectVolume: async (name) =>

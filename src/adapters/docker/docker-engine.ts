@@ -76,6 +76,11 @@ const DEFAULT_LIMITS: DockerEngineLimits = {
   inspectConcurrency: 8,
 };
 
+function toRestartPolicy(restart: string) {
+  const [policy = 'no', maxRetries = '0'] = restart.split(':');
+  return { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 };
+}
+
 /** Throws ENGINE_UNREACHABLE for an unsupported address. It does not connect until the first call. */
 export function openDockerEngine(options: DockerEngineOptions): ContainerEngine {
   const { run, clock, host } = options;
@@ -231,7 +236,6 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         },
       );
     }
-    const [policy = 'no', maxRetries = '0'] = resources.restart.split(':');
     await mutateContainer(id, {
       method: 'POST',
       path: containerPath(id, '/update'),
@@ -246,7 +250,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         CpuShares: resources.cpuShares,
         CpusetCpus: resources.cpuset,
         PidsLimit: resources.pidsLimit > 0 ? resources.pidsLimit : current.pidsLimit > 0 ? -1 : undefined,
-        RestartPolicy: { Name: policy, MaximumRetryCount: policy === 'on-failure' ? Number(maxRetries) : 0 },
+        RestartPolicy: toRestartPolicy(resources.restart),
       },
       signal,
     });
@@ -333,6 +337,13 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       mutateContainer(id, { method: 'POST', path: containerPath(id, '/rename'), query: { name }, signal }),
     remove: removeContainer,
     update,
+    setRestartPolicy: (id, policy, signal) =>
+      mutateContainer(id, {
+        method: 'POST',
+        path: containerPath(id, '/update'),
+        body: { RestartPolicy: toRestartPolicy(policy) },
+        signal,
+      }),
     async connect(id, network, aliases, signal) {
       const body = { Container: id, EndpointConfig: { Aliases: aliases } };
       await mutateContainer(id, {

@@ -1,11 +1,13 @@
 // Sets the owner and mode of a volume's root directory through a temporary helper container that is never started.
+
 import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import type { ApiClient } from './api/client.ts';
 
 const MOUNT_POINT = 'windlass-volume';
 /** Marks helper containers, so that those left by a crash can be found. */
-export const helperLabel = 'dev.windlass.helper';
+export const helperLabel = LABELS.helper;
 /** Records the host and process that created a helper container. */
 export const helperOwnerLabel = 'dev.windlass.helper-owner';
 

@@ -18,6 +18,7 @@ import type {
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
+import { openDataMover } from './data-mover.ts';
 import { inspectDisk } from './disk-space.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
@@ -62,6 +63,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const env = buildDockerEnvironment(environment, host);
   const { stallMs = STALL_TIMEOUT_MS } = options;
   const isRoot = options.isRoot ?? process.getuid?.() === 0;
+  const helper = openHelperContainerTransport({ programs, client, env, image: helperImage, owner, stallMs });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
     'host-path': openHostPathTransport({
       programs,
@@ -69,7 +71,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       isRoot,
       stallMs,
     }),
-    'helper-container': openHelperContainerTransport({ programs, client, env, image: helperImage, owner, stallMs }),
+    'helper-container': helper,
     'engine-api': openEngineApiTransport({ programs, client, env, image: helperImage, owner, stallMs }),
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
@@ -310,9 +312,28 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return () => rm(path, { recursive: true, force: true });
   }
 
+  const mover = openDataMover({
+    client,
+    programs,
+    volumes,
+    transports: transports.filter(({ kind }) => kind === 'host-path' || kind === 'helper-container'),
+    folderTransports: unprivileged,
+    helper: transports.includes(helper) ? helper : null,
+    isRoot,
+  });
+  /** Converts the system errors of a move to Faults. */
+  const withFaults = <T>(moving: Promise<T>, signal: AbortSignal): Promise<T> =>
+    moving.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
+
   return {
     read,
     write,
+    findMoveMethod: (location, signal, volume) => withFaults(mover.findMoveMethod(location, signal, volume), signal),
+    findContents: (location, signal) => withFaults(mover.findContents(location, signal), signal),
+    clearData: (location, signal) => withFaults(mover.clearData(location, signal), signal),
+    removePath: (location, signal) => withFaults(mover.removePath(location, signal), signal),
+    renameData: (from, to, signal) => withFaults(mover.renameData(from, to, signal), signal),
+    copyData: (from, to, signal) => withFaults(mover.copyData(from, to, signal), signal),
     createVolume: (volume, signal) => volumes.create(volume, signal),
     removeVolume: (name, signal) => volumes.remove(name, signal),
     inspectVolume: (name, signal) => volumes.find(name, signal),

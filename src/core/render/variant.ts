@@ -13,7 +13,8 @@ import {
 } from './raw-json.ts';
 
 /**
- * Where a stack's data is since its last restore. Volumes and folders that are not listed stay where Compose puts them.
+ * The restored data that is not under its declared name. Volumes and folders that are not listed are where Compose puts
+ * them.
  */
 export interface Generation {
   /** Maps a volume's Compose key to its name on the engine. */
@@ -22,7 +23,17 @@ export interface Generation {
    * Maps a mounted folder to its replacement. Relative paths start at the stack's tree; a replacement may be absolute.
    */
   readonly folders: Readonly<Record<string, string>>;
+  /** The declaration that each listed volume stands in for, by key. A different declaration is not overridden. */
+  readonly declared?: Readonly<Record<string, string>>;
 }
+
+export const describeDeclaredVolume = ({
+  name,
+  external,
+}: {
+  readonly name: string;
+  readonly external: boolean;
+}): string => (external ? `external:${name}` : name);
 
 export interface Variant {
   /**
@@ -99,7 +110,9 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
   let project = mapField(parseRawJson(text), 'volumes', (all) =>
     mapEntries(all, (volume) => {
       const name = Object.hasOwn(volumes, volume.key) ? volumes[volume.key] : undefined;
-      return name === undefined ? volume : { ...volume, value: mapField(volume.value, 'name', () => rawString(name)) };
+      return name === undefined || isRedeclared(volume.value, generation.declared?.[volume.key])
+        ? volume
+        : { ...volume, value: mapField(volume.value, 'name', () => rawString(name)) };
     }),
   );
   project = mapField(project, 'services', (all) =>
@@ -113,6 +126,11 @@ export function withGeneration(text: string, generation: Generation, treeDir: st
     })),
   );
   return stringifyRawJson(project);
+}
+
+function isRedeclared(volume: RawValue, declared: string | undefined): boolean {
+  const { name = '', external } = toJs(volume) as { readonly name?: string; readonly external?: unknown };
+  return declared !== undefined && declared !== describeDeclaredVolume({ name, external: Boolean(external) });
 }
 
 function relocateBind(mount: RawValue, sources: ReadonlyMap<string, string>): RawValue {

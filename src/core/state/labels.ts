@@ -9,4 +9,8 @@ export const LABELS = {
   definition: 'dev.windlass.definition',
   /** The ID of the restore that created a volume. */
   restore: 'dev.windlass.restore',
+  /** Marks a volume that holds the contents that a restore replaced. The value is the Compose key of their volume. */
+  retained: 'dev.windlass.retained',
+  /** Marks a temporary container that accesses data for Windlass. The value is its purpose. */
+  helper: 'dev.windlass.helper',
 } as const;

@@ -16,6 +16,8 @@ export interface ContainerDetail {
   readonly finishedAt: string;
   readonly restartCount: number;
   readonly oomKilled: boolean;
+  /** The engine removes the container when it stops, as after `docker run --rm`. */
+  readonly autoRemove?: true;
   readonly error: string;
 }
 

@@ -21,6 +21,7 @@ import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
+import { assertDataNotSwitching } from '../restore/switch/switch-lock.ts';
 import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
@@ -66,6 +67,7 @@ export async function backup(parent: OperationContext, stack: string, options: B
     const move = getActiveMove(ctx, stack);
     if (move !== null && move !== options.move)
       throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
+    assertDataNotSwitching(deps, applied.desired);
     return runBackup(ctx, applied, { ...options, signal });
   });
 }

@@ -32,6 +32,7 @@ import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { recordDeclaredVolumes } from './declared-volumes.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
 import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './port-and-name-conflicts.ts';
 import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-stacks.ts';
@@ -171,6 +172,7 @@ export class StackEvaluator {
     let resolved: Resolved;
     try {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
+      await recordDeclaredVolumes(this.#deps, this.#resolver, name);
       resolved = await this.#resolver.resolve(stack, snapshot);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };

@@ -11,6 +11,9 @@ export const MAX_PROJECT_FILE_BYTES = 50 * 1024 * 1024;
 /** The parent of all project folders. A container that mounts a path below it was created from this state directory. */
 export const getStacksDir = (stateDir: string): string => join(stateDir, 'stacks');
 export const getTreeDir = (stateDir: string, stack: string): string => join(getStacksDir(stateDir), stack, 'tree');
+/** Data that a restore replaced is kept beside the project folder, where no relative mount reaches it. */
+export const getRetainedDir = (stateDir: string, stack: string): string =>
+  `${getStacksDir(stateDir)}/${stack}/retained`;
 
 /** Compose's project directory, relative to the repository root. */
 export const getProjectPath = ({ layout }: LoadedStack): string =>

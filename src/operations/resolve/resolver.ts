@@ -1,7 +1,7 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
 import { Fault } from '../../core/fault.ts';
-import type { Variant } from '../../core/render/variant.ts';
+import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -25,6 +25,8 @@ export interface ResolveOptions {
   readonly closed?: boolean;
   /** Returns a model that must not be deployed, instead of throwing its errors. */
   readonly allowBlocked?: boolean;
+  /** Overrides the stack's data locations. */
+  readonly generation?: Generation;
 }
 
 export class Resolver {
@@ -46,7 +48,7 @@ export class Resolver {
     stack: LoadedStack,
     snapshot: FleetSnapshot,
     signal?: AbortSignal,
-    { mint = false, closed = false, allowBlocked = false }: ResolveOptions = {},
+    { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions = {},
   ): Promise<Resolved> {
     assertLocalCompose(stack);
     if (this.#composeVersion === '') {
@@ -55,7 +57,13 @@ export class Resolver {
       this.#composeVersion = await this.#deps.engine.composeVersion(signal);
     }
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
-    const request: ResolveRequest = { stack, snapshot, variant: this.#findVariant(stack, snapshot), secretUse, signal };
+    const request: ResolveRequest = {
+      stack,
+      snapshot,
+      variant: { ...this.#findVariant(stack, snapshot), ...(generation ? { generation } : {}) },
+      secretUse,
+      signal,
+    };
     const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {
       const outcome = await this.#run({ ...request, ...changes });
       const errors = outcome.result.diagnostics.filter(({ severity }) => severity === 'error');

@@ -1,6 +1,7 @@
 // Creates the record that lets a restore resume after a crash.
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export const createRestoreRecord = (
@@ -26,3 +27,8 @@ export const createRestoreRecord = (
   fault: null,
   items: {},
 });
+
+export async function listProjectVolumes(ctx: OperationContext, project: string): Promise<readonly string[]> {
+  const { volumes } = (await ctx.observer.observe('known')).observed;
+  return volumes.filter((volume) => volume.project === project).map((volume) => volume.name);
+}

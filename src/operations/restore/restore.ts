@@ -1,38 +1,30 @@
 // Runs a restore: stages the archived data next to the live data, switches over and deploys, or rolls back.
 
 import { asFault, Fault } from '../../core/fault.ts';
-import { LABELS } from '../../core/state/labels.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
-import { mergeGenerations, putGeneration, putRetainedData } from '../../state/data-generations.ts';
-import { publishEvent } from '../../state/event-bus.ts';
-import { assertLeasesHeld } from '../../state/lease-scope.ts';
-import type { RestorePhase, RestoreRecord } from '../../state/records/restore.ts';
+import { putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
-import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
-import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
 import { unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { needsWork } from '../reconcile/needs-work.ts';
-import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
-import { getTreeDir } from '../resolve/paths.ts';
-import { removePlaintext } from '../sops/plaintext.ts';
-import { readCurrentFleet } from '../source/current-fleet.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import { withLeases } from '../with-leases.ts';
-import { deployForRestore, evaluateForRestore, evaluateWithImages } from './deploy-restored.ts';
+import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
-import { isInOverlay } from './plan/discards.ts';
-import { createRestoreRecord } from './restore-record.ts';
+import { RestoreJournal } from './restore-journal.ts';
+import { createRestoreRecord, listProjectVolumes } from './restore-record.ts';
 import { formatRestoreReport, reportRestore } from './restore-report.ts';
-import { RESTORE_GRACE_MS } from './retained-data.ts';
-import { describeSecretCopies, openVaultValues, type PreviousVaultValue, planVaultWrites } from './vault-values.ts';
+import { restoreSecrets } from './restore-secrets.ts';
+import { rollBack } from './roll-back.ts';
+import { removeStagedData, stageData } from './stage-data.ts';
+import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
 
 export interface RestoreOptions {
   readonly signal: AbortSignal;
@@ -66,7 +58,7 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   await withLeases(ctx.deps, listLeasedStacks(plan), { signal: options.signal, outermost: true }, (signal) => {
     const record = createRestoreRecord(ctx.deps, id, plan, volumes);
     state.request.restores.put(id, record);
-    return new RestoreRun(ctx, record, { ...options, signal }).run();
+    return runRestore(new RestoreJournal(ctx, record, options.note), { ...options, signal });
   });
 }
 
@@ -81,438 +73,150 @@ export async function resumeRestore(
   if (record.endedAtMs > 0) return;
   if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
-  await withLeases(ctx.deps, listLeasedStacks(record.plan), { signal: options.signal, outermost: true }, (signal) =>
-    new RestoreRun(ctx.forStack(record.plan.target), record, { ...options, signal }).run(),
+  await withLeases(
+    ctx.deps,
+    listLeasedStacks(record.plan),
+    { signal: options.signal, outermost: true },
+    async (signal) => {
+      // Another process may have continued the restore until it released the lease.
+      const current = ctx.deps.state.request.restores.get(id);
+      if (current?.endedAtMs !== 0) return;
+      await runRestore(new RestoreJournal(ctx.forStack(current.plan.target), current, options.note), {
+        ...options,
+        signal,
+      });
+    },
   );
-}
-
-async function listProjectVolumes(ctx: OperationContext, project: string): Promise<readonly string[]> {
-  const { volumes } = (await ctx.observer.observe('known')).observed;
-  return volumes.filter((volume) => volume.project === project).map((volume) => volume.name);
 }
 
 const listLeasedStacks = (plan: RestorePlan): readonly string[] => [plan.target, toFirstBootName(plan.target)];
 
 /** Every phase is recorded and can be repeated, so a crash never leaves the stack on a mix of old and new data. */
-class RestoreRun {
-  readonly #ctx: OperationContext;
-  readonly #deps: Dependencies;
-  readonly #options: RestoreOptions;
-  readonly #plan: RestorePlan;
-  #record: RestoreRecord;
-
-  constructor(ctx: OperationContext, record: RestoreRecord, options: RestoreOptions) {
-    this.#ctx = ctx;
-    this.#deps = ctx.deps;
-    this.#options = options;
-    this.#record = record;
-    this.#plan = record.plan;
-  }
-
-  async run(): Promise<void> {
-    const running = this.#deps.state.runningRestores;
-    running.add(this.#record.id);
-    try {
-      if (this.#record.phase !== 'back') {
-        try {
-          await this.#runPhases();
-          return;
-        } catch (error) {
-          const fault = asFault(error, this.#options.signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-          // The stack already runs on the restored data. Only bookkeeping remains, so do not roll back.
-          if (this.#record.phase === 'deployed') throw fault;
-          this.#save({
-            phase: 'back',
-            fault: { code: fault.code, message: this.#deps.redact(fault.message) },
-          });
-          await this.#rollBack();
-          throw fault;
-        }
-      }
-      await this.#rollBack();
-      const { code, message } = this.#record.fault ?? { code: 'RESTORE_FAILED', message: 'the restore failed' };
-      throw new Fault(code as Fault['code'], message);
-    } finally {
-      running.delete(this.#record.id);
-    }
-  }
-
-  #save(change: Partial<RestoreRecord>): void {
-    this.#record = { ...this.#record, ...change };
-    this.#deps.state.request.restores.put(this.#record.id, this.#record);
-  }
-
-  #reportItem(item: string, state: string, change: Partial<RestoreRecord> = {}): void {
-    this.#save({ ...change, items: { ...this.#record.items, [item]: state } });
-    this.#options.note?.(`${item}: ${state}`);
-  }
-
-  get #phase(): RestorePhase {
-    return this.#record.phase;
-  }
-
-  async #runPhases(): Promise<void> {
-    const { store, state, clock } = this.#deps;
-    const { signal, note = () => {} } = this.#options;
-    const { target, commit } = this.#plan;
-    this.#prepare();
-    if (this.#phase === 'begun') {
-      await resumeInterruptedHooks(this.#ctx, [target], { signal, note });
-      await unquiesceStack(this.#ctx, target, signal);
-      const safetyArchive = this.#plan.safety ? await this.#options.backup(target, 'safety') : null;
-      if (safetyArchive === null) this.#save({ phase: 'archived' });
-      else {
-        state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: this.#record.id }));
-        this.#reportItem('live data', `archived as ${safetyArchive}`, { phase: 'archived', safetyArchive });
+async function runRestore(journal: RestoreJournal, options: RestoreOptions): Promise<void> {
+  const { state, redact } = journal.ctx.deps;
+  const { id, phase } = journal.record;
+  state.runningRestores.add(id);
+  try {
+    if (phase !== 'back') {
+      try {
+        await runPhases(journal, options);
+        return;
+      } catch (error) {
+        const fault = asFault(error, options.signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+        // The stack already runs on the restored data. Only bookkeeping remains, so do not roll back.
+        if (journal.record.phase === 'deployed') throw fault;
+        journal.save({ phase: 'back', fault: { code: fault.code, message: redact(fault.message) } });
+        await rollBack(journal);
+        throw fault;
       }
     }
+    await rollBack(journal);
+    const { code, message } = journal.record.fault ?? { code: 'RESTORE_FAILED', message: 'the restore failed' };
+    throw new Fault(code as Fault['code'], message);
+  } finally {
+    state.runningRestores.delete(id);
+  }
+}
+
+async function runPhases(journal: RestoreJournal, options: RestoreOptions): Promise<void> {
+  const { store, state } = journal.ctx.deps;
+  const { signal } = options;
+  const { note } = journal;
+  const { target, commit } = journal.plan;
+  prepare(journal);
+  if (journal.record.phase === 'begun') {
+    await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
+    await unquiesceStack(journal.ctx, target, signal);
+    const safetyArchive = journal.plan.safety ? await options.backup(target, 'safety') : null;
+    if (safetyArchive === null) journal.save({ phase: 'archived' });
+    else {
+      state.archive.pins.put(safetyArchive, formatArchivePin({ kind: 'safety', restore: journal.record.id }));
+      journal.report('live data', `archived as ${safetyArchive}`, { phase: 'archived', safetyArchive });
+    }
+  }
+  signal.throwIfAborted();
+  if (journal.record.phase === 'archived') await restoreSecrets(journal, signal);
+  signal.throwIfAborted();
+  if (journal.record.phase === 'vault') {
+    await stageData(journal, signal);
+    journal.save({ phase: 'staged' });
+  }
+  if (journal.record.phase === 'staged') await bootStagedData(journal, signal);
+  signal.throwIfAborted();
+  if (journal.record.phase === 'booted') {
+    const { generation } = await switchData(journal, signal);
+    putGeneration(state, target, generation);
+    journal.report('reference', 'switched to the restored data', { phase: 'switched' });
+  }
+  if (journal.record.phase === 'switched') {
+    await releaseProviders(journal, commit, signal);
+    const evaluated = await evaluateForRestore(journal.ctx, target, commit);
+    const applied = store.applied(target);
+    const isDeployed =
+      applied?.revision === commit &&
+      applied.desired.digest === evaluated.resolved.desired.digest &&
+      applied.atMs >= journal.record.startedAtMs &&
+      store.attempt(target) === null;
+    const after = isDeployed ? evaluated : await deployForRestore(journal.ctx, evaluated, 'restore', signal);
+    await dropDeployedUsers(journal);
+    updateStackStatus(journal.ctx.deps, target, {
+      evaluated: after,
+      newest: commit,
+      verified: getRevisionVerification(journal.ctx.deps, null, commit),
+      outcome: { kind: 'deployed' },
+      failures: 0,
+    });
+    journal.report('beside its archive', await compareWithArchive(journal, after, signal));
+    journal.report(target, 'deployed and healthy', { phase: 'deployed' });
+  }
+  await finishRestore(journal, signal);
+}
+
+function prepare(journal: RestoreJournal): void {
+  const { store, state, clock } = journal.ctx.deps;
+  const { plan, id } = journal.record;
+  store.putHold(plan.target, {
+    kind: 'held',
+    reason: `restore ${id} is in progress`,
+    sinceMs: clock.nowMs(),
+    untilMs: 0,
+    service: '',
+  });
+  state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
+  putSyntheticCommit(state, plan.made);
+}
+
+async function bootStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { note } = journal;
+  if (journal.plan.boot.kind === 'double') {
+    if (journal.record.isBooting) {
+      // The interrupted boot may have modified the data, so stage it again from the archive.
+      await removeFirstBoot(journal.ctx, journal.plan, signal);
+      await removeStagedData(journal, signal);
+      await stageData(journal, signal);
+    }
+    journal.save({ isBooting: true });
+    await runFirstBoot(journal.ctx, journal.plan, { signal, note });
+    await removeFirstBoot(journal.ctx, journal.plan, signal);
+    journal.report('first boot', 'completed and cleaned up');
+  }
+  journal.save({ phase: 'booted', isBooting: false });
+}
+
+/** A failed comparison is reported but does not fail the restore. */
+async function compareWithArchive(
+  journal: RestoreJournal,
+  evaluated: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<string> {
+  const { archives } = requireArchiveTools(journal.ctx.deps);
+  try {
+    const { manifest } = await readArchive(archives, journal.plan.archive);
+    return journal.ctx.deps.redact(
+      formatRestoreReport(await reportRestore(journal.ctx, journal.plan, manifest, evaluated, signal)),
+    );
+  } catch (error) {
     signal.throwIfAborted();
-    if (this.#phase === 'archived') await this.#restoreSecrets();
-    signal.throwIfAborted();
-    if (this.#phase === 'vault') {
-      await this.#stageData();
-      this.#save({ phase: 'staged' });
-    }
-    if (this.#phase === 'staged') await this.#runFirstBoot();
-    signal.throwIfAborted();
-    if (this.#phase === 'booted') {
-      putGeneration(state, target, mergeGenerations(this.#record.before.generation, this.#plan.generation));
-      this.#reportItem('reference', 'switched to the restored data', { phase: 'switched' });
-    }
-    if (this.#phase === 'switched') {
-      const evaluated = await evaluateForRestore(this.#ctx, target, commit);
-      const applied = store.applied(target);
-      const isDeployed =
-        applied?.revision === commit &&
-        applied.desired.digest === evaluated.resolved.desired.digest &&
-        applied.atMs >= this.#record.startedAtMs &&
-        store.attempt(target) === null;
-      const after = isDeployed ? evaluated : await deployForRestore(this.#ctx, evaluated, 'restore', signal);
-      updateStackStatus(this.#deps, target, {
-        evaluated: after,
-        newest: commit,
-        verified: getRevisionVerification(this.#deps, null, commit),
-        outcome: { kind: 'deployed' },
-        failures: 0,
-      });
-      this.#reportItem('beside its archive', await this.#compareWithArchive(after));
-      this.#reportItem(target, 'deployed and healthy', { phase: 'deployed' });
-    }
-    await this.#finish(clock.nowMs());
-  }
-
-  /** A failed comparison is reported but does not fail the restore. */
-  async #compareWithArchive(evaluated: EvaluatedStack): Promise<string> {
-    const { archives } = requireArchiveTools(this.#deps);
-    const { signal } = this.#options;
-    try {
-      const { manifest } = await readArchive(archives, this.#plan.archive);
-      return this.#deps.redact(
-        formatRestoreReport(await reportRestore(this.#ctx, this.#plan, manifest, evaluated, signal)),
-      );
-    } catch (error) {
-      signal.throwIfAborted();
-      return `not compared: ${this.#deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
-    }
-  }
-
-  #prepare(): void {
-    const { store, state, clock } = this.#deps;
-    const { plan, id } = this.#record;
-    store.putHold(plan.target, {
-      kind: 'held',
-      reason: `restore ${id} is in progress`,
-      sinceMs: clock.nowMs(),
-      untilMs: 0,
-      service: '',
-    });
-    state.archive.pins.put(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
-    putSyntheticCommit(state, plan.made);
-  }
-
-  /** Runs before the stack is rendered, so that rendering finds the archived secrets instead of generating new ones. */
-  async #restoreSecrets(): Promise<void> {
-    const { vault, envelope, archives } = this.#deps;
-    const { stack, target } = this.#plan;
-    if (this.#plan.vaultKeys.length > 0) {
-      if (!vault || !envelope || !archives)
-        throw new Fault('VAULT_UNREACHABLE', 'cannot restore the archived secrets: no vault is configured');
-      const { manifest } = await readArchive(archives, this.#plan.archive);
-      const content = {
-        values: await openVaultValues(this.#deps, manifest, this.#options.signal),
-        stack,
-        target,
-        group: manifest.group,
-      };
-      const sealed = this.#record.vaultBefore;
-      // A resumed restore must base its writes on the values from before its first attempt.
-      const saved = sealed === null ? null : (JSON.parse(await envelope.open(sealed)) as readonly PreviousVaultValue[]);
-      const { writes, before } = await planVaultWrites(content, async (key, scope) => {
-        const previous = saved?.find((entry) => entry.key === key && entry.scope === scope);
-        if (previous && (previous.value !== null || scope === `stack/${target}`)) return previous.value;
-        const current = await vault.find(key, [scope]);
-        // A shared key that was unset now has either this restore's value or one that the operator has set since.
-        return previous && current === previous.written ? null : current;
-      });
-      this.#save({ vaultBefore: await envelope.seal([await envelope.recipient()], JSON.stringify(before)) });
-      for (const { scope, key, value, isShared } of writes) {
-        const current = await vault.find(key, [scope]);
-        if (isShared ? current === null : current !== value) await vault.put(key, scope, value);
-      }
-      for (const { item, state } of describeSecretCopies(writes)) this.#reportItem(item, state);
-    }
-    this.#reportItem('secrets', `${this.#plan.vaultKeys.length} restored to the vault`, {
-      phase: 'vault',
-    });
-  }
-
-  async #stageData(): Promise<void> {
-    const { files, settings } = this.#deps;
-    const { archives, payloads } = requireArchiveTools(this.#deps);
-    const { signal } = this.#options;
-    const { target } = this.#plan;
-    const { manifest } = await readArchive(archives, this.#plan.archive);
-    const findPayload = (kind: string, name: string) => {
-      const found = manifest.payloads.find((payload) => payload.kind === kind && payload.name === name);
-      if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
-      return found;
-    };
-    const isStaged = (name: string): boolean => this.#record.staged.includes(name);
-    const markStaged = (name: string, kind: string): void =>
-      this.#reportItem(`${kind} ${name}`, 'written and verified', { staged: [...this.#record.staged, name] });
-    for (const staged of this.#plan.volumes) {
-      if (isStaged(staged.name)) continue;
-      await this.#removeStagedVolume(staged.name, signal);
-      const volume = {
-        kind: 'volume' as const,
-        name: staged.name,
-        driverOpts: staged.driverOpts,
-        labels: {
-          ...staged.labels,
-          'com.docker.compose.project': target,
-          'com.docker.compose.volume': staged.key,
-          'com.docker.compose.config-hash': staged.hash,
-          [LABELS.restore]: this.#record.id,
-        },
-      };
-      if (staged.payload === null) await payloads.createVolume(volume, signal);
-      else {
-        const expected = findPayload('volume', staged.payload);
-        const open = () => archives.store.readBlob(expected.blob.digest, signal);
-        const { notRestored } = await payloads.write(open, volume, {
-          signal,
-          expected,
-          assertOwnership: assertLeasesHeld,
-        });
-        for (const lost of notRestored) this.#options.note?.(`volume ${staged.name}: not restored: ${lost}`);
-      }
-      markStaged(staged.name, 'volume');
-    }
-    const tree = getTreeDir(settings.stateDir, target);
-    await protectSealed(this.#deps, this.#plan.made);
-    for (const folder of this.#plan.folders) {
-      const path = `${tree}/${folder.to}`;
-      if (isStaged(path)) continue;
-      this.#assertNotLive(folder.to);
-      const expected = findPayload('bind', folder.payload);
-      // Remove the leftovers of an earlier attempt. Nothing else writes to a generation before it is mounted.
-      await files.removeFolder(path);
-      await files.ensureFolder(path.slice(0, path.lastIndexOf('/')));
-      await payloads.write(
-        () => archives.store.readBlob(expected.blob.digest, signal),
-        { kind: 'folder', path, within: tree },
-        { signal, expected, assertOwnership: assertLeasesHeld },
-      );
-      await restoreSealedIn(this.#deps, this.#plan.made, folder.path, path);
-      markStaged(path, 'folder');
-    }
-  }
-
-  /** Protects the folders that the live stack mounts from being overwritten or removed, even by a stale plan. */
-  #assertNotLive(folder: string): void {
-    const { before } = this.#record;
-    if (Object.values(before.generation?.folders ?? {}).includes(folder))
-      throw new Fault('PLAN_STALE', `cannot stage into ${folder}: it holds the live data of ${this.#plan.target}`);
-  }
-
-  /** Removes the volume only if this restore created it. */
-  async #removeStagedVolume(name: string, signal: AbortSignal): Promise<void> {
-    const { payloads } = requireArchiveTools(this.#deps);
-    const found = await payloads.inspectVolume(name, signal);
-    if (found?.labels[LABELS.restore] === this.#record.id) await payloads.removeVolume(name, signal);
-    // A later volume with the same name must have its ownership set again.
-    if (found === null || found.labels[LABELS.restore] === this.#record.id) this.#deps.state.volume.owners.delete(name);
-  }
-
-  /** Finished hook jobs still mount the staged volumes and would block their removal. */
-  async #removeJobContainers(signal: AbortSignal): Promise<void> {
-    const names = new Set(this.#plan.volumes.map((volume) => volume.name));
-    const { containers } = (await this.#ctx.observer.observe('known')).observed;
-    for (const container of containers)
-      if (container.project === this.#plan.target && container.mounts.some((mount) => names.has(mount.name)))
-        await this.#deps.engine.remove(container.id, signal);
-  }
-
-  async #removeStagedData(signal: AbortSignal): Promise<void> {
-    const { files, settings } = this.#deps;
-    const tree = getTreeDir(settings.stateDir, this.#plan.target);
-    for (const { name } of this.#plan.volumes) await this.#removeStagedVolume(name, signal);
-    for (const { to } of this.#plan.folders) {
-      this.#assertNotLive(to);
-      await files.removeFolder(`${tree}/${to}`);
-    }
-    this.#save({ staged: [] });
-  }
-
-  async #runFirstBoot(): Promise<void> {
-    const { signal, note = () => {} } = this.#options;
-    if (this.#plan.boot.kind === 'double') {
-      if (this.#record.isBooting) {
-        // The interrupted boot may have modified the data, so stage it again from the archive.
-        await removeFirstBoot(this.#ctx, this.#plan, signal);
-        await this.#removeStagedData(signal);
-        await this.#stageData();
-      }
-      this.#save({ isBooting: true });
-      await runFirstBoot(this.#ctx, this.#plan, { signal, note });
-      await removeFirstBoot(this.#ctx, this.#plan, signal);
-      this.#reportItem('first boot', 'completed and cleaned up');
-    }
-    this.#save({ phase: 'booted', isBooting: false });
-  }
-
-  async #finish(nowMs: number): Promise<void> {
-    const { store, state, clock } = this.#deps;
-    const { plan, id } = this.#record;
-    const { target } = plan;
-    for (const { kind, name } of plan.replaced) {
-      if (isInOverlay(this.#deps, { kind, name })) {
-        this.#reportItem(`${kind} ${name}`, 'no longer mounted, and left untouched');
-        continue;
-      }
-      putRetainedData(state, {
-        kind,
-        name,
-        stack: target,
-        restore: id,
-        sinceMs: nowMs,
-        untilMs: nowMs + RESTORE_GRACE_MS,
-      });
-      this.#reportItem(`${kind} ${name}`, `replaced; kept until ${new Date(nowMs + RESTORE_GRACE_MS).toISOString()}`);
-    }
-    const live = await readCurrentFleet(this.#ctx).catch(() => null);
-    const declared = live?.fleet.stacks.get(target)?.sourceDigest;
-    // The restore has started the stack, so an earlier manual stop no longer applies.
-    store.deleteHold(target, 'stopped', '');
-    if (plan.followGit) store.deleteHold(target, 'held', '');
-    else
-      store.putHold(target, {
-        ...createRestoredHold(plan.archive, nowMs),
-        ...(declared === undefined ? {} : { whileDeclared: declared }),
-      });
-    this.#deleteUnusedCommits();
-    publishEvent(this.#deps, {
-      stack: target,
-      level: 'info',
-      reason: 'Restored',
-      message: `from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
-      revision: plan.commit,
-    });
-    this.#save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
-  }
-
-  #reinstateHold(): void {
-    const { store } = this.#deps;
-    const { hold } = this.#record.before;
-    if (hold) store.putHold(this.#plan.target, hold);
-    else store.deleteHold(this.#plan.target, 'held', '');
-  }
-
-  /** Deletes the synthetic commits that are neither deployed nor rollback targets, and unpins their archives. */
-  #deleteUnusedCommits(): void {
-    const { store, state } = this.#deps;
-    const { target } = this.#plan;
-    const previous = state.stack.previous.get(target);
-    const rollback = state.stack.rollbacks.get(target);
-    const needed = [store.applied(target)?.revision, previous?.revision, rollback?.instead];
-    deleteSyntheticCommits(state, target, new Set(needed.filter((revision) => revision !== undefined)));
-    releaseRestorePins(state);
-  }
-
-  /** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */
-  async #rollBack(): Promise<void> {
-    const { store, state, clock, files, settings } = this.#deps;
-    const { signal } = new AbortController();
-    const { plan, before } = this.#record;
-    const { target } = plan;
-    try {
-      await removeFirstBoot(this.#ctx, plan, signal);
-      putGeneration(state, target, before.generation);
-      await this.#rollBackSecrets();
-      if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
-      const applied = store.applied(target);
-      if (applied && plan.live !== null) {
-        // If the interrupted hooks cannot restore their replica counts, the deploy below does.
-        await resumeInterruptedHooks(this.#ctx, [target], { signal }).catch(() => []);
-        await unquiesceStack(this.#ctx, target, signal);
-        const evaluated = await evaluateWithImages(this.#ctx, target, applied.revision);
-        if (needsWork(evaluated)) await deployForRestore(this.#ctx, evaluated, 'heal', signal);
-        this.#reportItem(target, 'rolled back to its previous data');
-      } else if (plan.live === null) {
-        await this.#ctx.runtimeFor(target).remove({ project: target }, signal);
-        await removePlaintext(this.#deps, target);
-        const { payloads } = requireArchiveTools(this.#deps);
-        for (const name of await listProjectVolumes(this.#ctx, target))
-          if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);
-        await files.materialize({
-          directory: getTreeDir(settings.stateDir, target),
-          files: [],
-          before: store.written(target),
-          read: () => Promise.reject(new Error("unexpected read while removing the stack's files")),
-        });
-        state.clearStack(target, 'reset');
-        state.stack.installing.delete(target);
-        this.#reportItem(target, 'removed by the rollback');
-      }
-      await this.#removeJobContainers(signal);
-      await this.#removeStagedData(signal);
-      for (const { name } of plan.volumes) this.#reportItem(`volume ${name}`, 'removed by the rollback');
-      this.#reinstateHold();
-      this.#deleteUnusedCommits();
-    } catch (error) {
-      const fault = asFault(error, 'RESTORE_FAILED');
-      this.#reportItem('going back', `the rollback is incomplete: ${this.#deps.redact(fault.message)}`);
-      throw new Fault(
-        'RESTORE_FAILED',
-        `the restore of ${target} failed (${this.#record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`,
-        { data: { restore: this.#record.id }, cause: error },
-      );
-    }
-    publishEvent(this.#deps, {
-      stack: target,
-      level: 'error',
-      reason: 'RestoreFailed',
-      message: `${this.#record.fault?.message ?? ''}; ${plan.live === null ? 'the new stack was removed' : 'rolled back to the previous data'}`,
-      revision: plan.commit,
-    });
-    this.#save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
-  }
-
-  async #rollBackSecrets(): Promise<void> {
-    const { vault, envelope } = this.#deps;
-    const sealed = this.#record.vaultBefore;
-    if (sealed === null || !vault || !envelope) return;
-    const values = JSON.parse(await envelope.open(sealed)) as readonly PreviousVaultValue[];
-    for (const { scope, key, value, written, isSpared } of values) {
-      if (isSpared) continue;
-      const current = await vault.find(key, [scope]);
-      if (current === value) continue;
-      // The operator has changed this shared secret since, and other stacks may depend on it.
-      if (written !== undefined && current !== written)
-        this.#reportItem(`secret ${key}`, `was changed in ${scope} during the restore; keeping the new value`);
-      else if (value === null) await vault.remove(key, scope);
-      else await vault.put(key, scope, value);
-    }
-    this.#reportItem('secrets', 'rolled back to their previous values');
+    return `not compared: ${journal.ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}`;
   }
 }

@@ -4,7 +4,10 @@ import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
 import type { State } from '../../state/state.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getRetainedDir, getStacksDir } from '../resolve/paths.ts';
 
 /** How long the data that a restore replaced is kept. */
 export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;
@@ -38,6 +41,9 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   const applied = store.applied(retained.stack);
   // Without applied state, only the operator can tell which copy of the data matters.
   if (applied === null) return true;
+  // A restore may be switching back to this location.
+  if (listUnfinishedRestores({ state }).some(({ plan }) => plan.target === retained.stack)) return true;
+  if (isWithin(retained.name, getRetainedDir(settings.stateDir, retained.stack))) return false;
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;
   if (retained.kind === 'volume') {
     if (Object.values(generation.volumes).includes(retained.name)) return true;
@@ -47,13 +53,28 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   const mounts = applied.desired.services.flatMap(listServiceMounts);
   if (mounts.some(({ source }) => source !== null && isWithin(source, retained.name))) return true;
   const path = retained.name.slice(`${settings.stateDir}/stacks/${retained.stack}/tree/`.length);
-  if (Object.values(generation.folders).includes(path)) return true;
-  return !GENERATION_FOLDER.test(path) && generation.folders[path] === undefined;
+  if (Object.values(generation.folders).some((used) => isWithin(used, path))) return true;
+  return !GENERATION_FOLDER.test(`${path}/`) && generation.folders[path] === undefined;
+}
+
+/** Removes a folder in the stacks' directory. A controller without root needs the helper for other users' files. */
+export async function removeDataFolder(
+  { files, payloads, settings }: Dependencies,
+  path: string,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await files.removeFolder(path);
+  } catch (error) {
+    const within = getStacksDir(settings.stateDir);
+    if (!payloads || !isWithin(path, within)) throw error;
+    await payloads.removePath({ kind: 'folder', path, within }, signal).catch(() => Promise.reject(error));
+  }
 }
 
 /** Removes unused data whose grace period has ended. Data that cannot be removed stays listed for a retry. */
 export async function removeExpiredData(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  const { state, clock, payloads, files, engine: runtime } = ctx.deps;
+  const { state, clock, payloads, engine: runtime } = ctx.deps;
   releaseSafetyArchives(state, clock.nowMs());
   deleteExpiredRecords(state, clock.nowMs());
   const expired = state.volume.retained.list().filter((retained) => retained.untilMs <= clock.nowMs());
@@ -69,7 +90,7 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
     if (users.some((user) => !user.oneOff || user.state === 'running')) return;
     for (const user of users) await runtime.remove(user.id, signal);
     if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
-    else await files.removeFolder(retained.name);
+    else await removeDataFolder(ctx.deps, retained.name, signal);
     state.volume.owners.delete(retained.name);
     state.volume.retained.delete(retained.name);
     removed.push(retained.name);

@@ -33,7 +33,7 @@ export interface RestoreRequest extends RestoreOverrides {
 
 export interface StagedVolume {
   readonly key: string;
-  /** The Docker volume name. */
+  /** The Docker volume into which the data is staged. */
   readonly name: string;
   /** The payload name, or null for an empty volume that the first boot fills. */
   readonly payload: string | null;
@@ -46,7 +46,7 @@ export interface StagedVolume {
 export interface StagedFolder {
   /** The declared mount path, relative to the stack's tree. */
   readonly path: string;
-  /** Where the restored copy is written, relative to the stack's tree. */
+  /** Where the data is staged, relative to the stack's tree. */
   readonly to: string;
   readonly payload: string;
 }
@@ -67,7 +67,7 @@ export interface RestorePlan {
   readonly restoreJobs: readonly string[];
   readonly volumes: readonly StagedVolume[];
   readonly folders: readonly StagedFolder[];
-  /** The volumes and folders that will hold the restored data. */
+  /** The volumes and folders into which the data is staged. */
   readonly generation: Generation;
   /** The live data that the restore replaces. */
   readonly replaced: readonly ReplacedData[];

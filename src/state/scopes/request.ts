@@ -1,6 +1,7 @@
 // The values that are stored per request. The ID is the request's unless a comment gives another.
 import type { StateStore } from '../../ports/store.ts';
 import type { CloneRecord } from '../records/clone.ts';
+import type { SwitchLock } from '../records/data-switch.ts';
 import type { DiscardsRecord } from '../records/discards.ts';
 import type { RecoverRecord } from '../records/recover.ts';
 import type { RequestOperation } from '../records/request-intent.ts';
@@ -16,6 +17,8 @@ export function defineRequestScope(store: StateStore) {
     discards: new Repository<DiscardsRecord>(store, 'discards/'),
     /** By restore ID. A recovery or drill runs one restore per stack. */
     restores: new Repository<RestoreRecord>(store, 'restore/'),
+    /** By restore ID, from just before its switch stops containers until they are back. */
+    switchLocks: new Repository<SwitchLock>(store, 'switch-lock/'),
     recoveries: new Repository<RecoverRecord>(store, 'recover/'),
     clones: new Repository<CloneRecord>(store, 'clone/'),
   } as const;

@@ -368,6 +368,10 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           if (container !== undefined) engine.remove(container);
         }),
       ),
+    setRestartPolicy: (id, restart, signal) =>
+      mutateContainer('setRestartPolicy', id, signal, (container) =>
+        engine.update(container, { ...container.resources, restart }),
+      ),
     update: (id, resources, signal) =>
       mutateContainer('update', id, signal, (container) => {
         const fields = (['memoryBytes', 'memoryReservationBytes', 'nanoCpus', 'cpuShares', 'cpuset'] as const).filter(

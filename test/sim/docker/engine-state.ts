@@ -27,6 +27,7 @@ export interface ContainerSpec {
   readonly ports: readonly SimPort[];
   readonly resources: Resources;
   readonly hasHealthcheck: boolean;
+  readonly autoRemove?: true;
   readonly shares?: ContainerDetail['shares'];
 }
 
@@ -460,6 +461,7 @@ export class SimEngine {
       finishedAt: time(container.finishedAtMs),
       restartCount: container.restartCount,
       oomKilled: false,
+      ...(container.spec.autoRemove ? { autoRemove: true } : {}),
       error: container.error,
     };
   }

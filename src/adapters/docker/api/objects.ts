@@ -64,6 +64,7 @@ export interface ApiInspect {
     CpusetCpus?: string;
     PidsLimit?: number | null;
     RestartPolicy?: { Name?: string; MaximumRetryCount?: number };
+    AutoRemove?: boolean;
     NetworkMode?: string;
     PidMode?: string;
     IpcMode?: string;
@@ -151,7 +152,7 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
   return {
     name: api.Name,
     project: labels[composeLabel.project] ?? '',
-    key: labels[composeLabel.volume] ?? '',
+    key: labels[composeLabel.volume] ?? labels[LABELS.retained] ?? '',
     configHash: labels[composeLabel.configHash] ?? '',
     ...(LABELS.restore in labels ? { isRestored: true } : {}),
   };
@@ -181,6 +182,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     restartCount: api.RestartCount ?? 0,
     oomKilled: api.State?.OOMKilled ?? false,
     error: api.State?.Error ?? '',
+    ...(api.HostConfig?.AutoRemove ? { autoRemove: true } : {}),
   };
 }
 

@@ -7,6 +7,7 @@ import type { ApiClient } from '../../docker/api/client.ts';
 import { classifyEngineError } from '../../docker/engine-errors.ts';
 import { helperLabel, helperOwnerLabel } from '../../docker/volume-owner.ts';
 import type { Programs } from '../../process/run.ts';
+import type { HelperCommands } from '../data-mover.ts';
 import { awaitHelperRemoval } from '../helper-cleanup.ts';
 import {
   buildTarCreateArguments,
@@ -26,6 +27,7 @@ import {
 const MOUNT_POINT = '/payload';
 const PROBE_TIMEOUT_MS = 60_000;
 const REMOVE_TIMEOUT_MS = 30_000;
+const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 const POLL_MS = 50;
 
 /** Reading other users' files needs DAC_READ_SEARCH, and reading `trusted.*` attributes needs SYS_ADMIN. */
@@ -42,15 +44,17 @@ export function openHelperContainerTransport(options: {
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
-}): PayloadTransport {
+}): PayloadTransport & HelperCommands {
   const { programs, client, env, image, stallMs } = options;
   const gnuTarByImage = new Map<string, boolean>();
+  let hasCommands = false;
 
   function buildRunArguments(
     name: string,
     location: PayloadLocation | null,
     mode: 'read' | 'write',
     capabilities: readonly string[],
+    program = 'tar',
   ): string[] {
     return [
       'run',
@@ -73,7 +77,7 @@ export function openHelperContainerTransport(options: {
       ...capabilities.map((capability) => `--cap-add=${capability}`),
       ...Object.entries(TAR_ENVIRONMENT).map(([key, value]) => `--env=${key}=${value}`),
       ...(location === null ? [] : [`--mount=${formatMount(location, mode)}`]),
-      '--entrypoint=tar',
+      `--entrypoint=${program}`,
       image ?? '',
     ];
   }
@@ -119,16 +123,60 @@ export function openHelperContainerTransport(options: {
     }
   }
 
+  async function findImageObstacle(signal: AbortSignal): Promise<string | null> {
+    if (image === null) return 'no helper image is configured';
+    const path = `/images/${encodeURIComponent(image)}/json`;
+    const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
+    if (status === 404) return `the helper image ${image} is not present on the Docker engine`;
+    const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
+    return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
+  }
+
+  /** Returns the program's error output if it fails, or null. */
+  async function runCommand(
+    location: PayloadLocation | null,
+    [program, ...operands]: readonly [string, ...string[]],
+    signal: AbortSignal,
+  ): Promise<string | null> {
+    const name = newName();
+    let hasFailed = false;
+    try {
+      const args = [...buildRunArguments(name, location, 'write', ['DAC_OVERRIDE', 'FOWNER'], program), ...operands];
+      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: COMMAND_TIMEOUT_MS };
+      const { exitCode, stderr } = await programs.run(call);
+      if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
+      return exitCode === 0 ? null : stderr.trim().slice(0, 500) || `${program} exited with code ${exitCode}`;
+    } catch (error) {
+      hasFailed = true;
+      throw error;
+    } finally {
+      await awaitHelperRemoval(remove(name), hasFailed);
+    }
+  }
+
+  function throwIfFailed(action: string, location: PayloadLocation, failure: string | null): void {
+    if (failure !== null)
+      throw new Fault('PAYLOAD_FAILED', `cannot ${action} ${describePayloadLocation(location)}: ${failure}`);
+  }
+
   return {
     kind: 'helper-container',
     fidelity: 'exact',
-    async findObstacle(_location, { signal }) {
-      if (image === null) return 'no helper image is configured';
-      const path = `/images/${encodeURIComponent(image)}/json`;
-      const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
-      if (status === 404) return `the helper image ${image} is not present on the Docker engine`;
-      const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
-      return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
+    findObstacle: (_location, { signal }) => findImageObstacle(signal),
+    async findCommandObstacle(signal) {
+      const obstacle = await findImageObstacle(signal);
+      if (obstacle !== null) return obstacle;
+      hasCommands ||=
+        (await runCommand(null, ['find', '/', '-maxdepth', '0'], signal)) === null &&
+        (await runCommand(null, ['sync', '-f', '/proc'], signal)) === null;
+      return hasCommands ? null : `the helper image ${image} cannot run \`find\` and \`sync -f\``;
+    },
+    async clear(location, signal) {
+      const command = ['find', MOUNT_POINT, '-xdev', '-mindepth', '1', '-delete'] as const;
+      throwIfFailed('clear', location, await runCommand(location, command, signal));
+    },
+    async flush(location, signal) {
+      throwIfFailed('sync', location, await runCommand(location, ['sync', '-f', MOUNT_POINT], signal));
     },
     async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
       const name = newName();

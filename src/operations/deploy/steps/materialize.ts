@@ -13,6 +13,7 @@ import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
+import { assertDataNotSwitching } from '../../restore/switch/switch-lock.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
@@ -26,6 +27,8 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
     async check(ctx, { payload }) {
       const evaluated = await getEvaluation(run, ctx, payload.stack);
       const { deps } = run.ctx.forStack(evaluated.stack);
+      // Every later step may start a container.
+      assertDataNotSwitching(deps, evaluated.resolved.desired);
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);

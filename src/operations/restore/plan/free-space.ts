@@ -16,6 +16,8 @@ export interface PendingRestore {
   readonly target: string;
   /** Whether the target, if it is deployed, is backed up first. */
   readonly safety: boolean;
+  /** The space that the switch needs on the disk of the volumes, if it must copy them. */
+  readonly copiedBytes?: number;
 }
 
 interface SpaceRequirement {
@@ -48,8 +50,8 @@ export async function checkRestoreSpace(
       });
   };
   const volumeDisk = await payloads.findDisk('volumes', signal);
-  for (const { manifest, target } of restores) {
-    addRequirement(volumeDisk, sumPayloadBytes(manifest, false));
+  for (const { manifest, target, copiedBytes = 0 } of restores) {
+    addRequirement(volumeDisk, sumPayloadBytes(manifest, false) + copiedBytes);
     // A stack's directory may be on its own disk.
     addRequirement(
       await payloads.findDisk({ folder: getTreeDir(settings.stateDir, target) }, signal),
@@ -64,7 +66,11 @@ export async function checkRestoreSpace(
   // Docker's disk is not visible. A local archive store is usually on the same disk, so check that instead.
   const freeBytes = await archives.store.freeBytes();
   const neededBytes = restores.reduce(
-    (sum, restore) => sum + sumPayloadBytes(restore.manifest, false) + sumPayloadBytes(restore.manifest, true),
+    (sum, restore) =>
+      sum +
+      sumPayloadBytes(restore.manifest, false) +
+      sumPayloadBytes(restore.manifest, true) +
+      (restore.copiedBytes ?? 0),
     0,
   );
   if (freeBytes !== null && freeBytes < neededBytes)

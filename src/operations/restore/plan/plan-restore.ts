@@ -15,6 +15,7 @@ import {
   mergeGenerations,
   rediscoverGeneration,
   stripGenerationPrefix,
+  toRetainedVolumeName,
 } from '../../../state/data-generations.ts';
 import type {
   RestoreOverrides,
@@ -32,7 +33,7 @@ import { listQuiescedStacks } from '../../backup/quiesce.ts';
 import { OperationContext } from '../../context.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
+import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
@@ -42,7 +43,8 @@ import { checkRestoreSpace } from './free-space.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
-import { findReplacedVolumeConflict, findSharedDataConflict } from './shared-data.ts';
+import { findSharedDataConflict } from './shared-data.ts';
+import { checkSwitch } from './switch-checks.ts';
 import { buildSyntheticStack, toTargetScope } from './synthetic-stack.ts';
 
 /** Covers everything that the restore will do. The description is excluded, because its sizes and times change. */
@@ -194,8 +196,6 @@ export async function planRestore(
       kind: 'wait',
       why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
     };
-  const sharedVolume = findReplacedVolumeConflict(evaluated);
-  if (sharedVolume !== null) return { kind: 'wait', why: sharedVolume };
   const { desired, unminted } = evaluated.resolved;
   if (unminted.length > 0) await vault?.check();
   rejectAmbiguousPorts(request.ports, (service, port) => {
@@ -248,6 +248,8 @@ export async function planRestore(
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
     lines: [],
   };
+  const switching = await checkSwitch(planCtx, plan, manifest, signal);
+  if (switching.kind === 'wait') return switching;
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
@@ -257,6 +259,7 @@ export async function planRestore(
       folders.map(({ path }) => path),
     ),
     ...describeImageChanges(evaluated, manifest),
+    ...switching.lines,
     ...lines,
   ];
   return { kind: 'plan', plan: { ...plan, lines: description }, desired };
@@ -288,7 +291,7 @@ function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVol
     );
 }
 
-/** Picks unused volume and folder names, in a generation newer than the live one. */
+/** Picks unused names for the staged volumes and folders, in a generation newer than the stack's other data. */
 async function allocateGeneration(
   { files, settings }: OperationContext['deps'],
   payloads: Payloads,
@@ -298,13 +301,6 @@ async function allocateGeneration(
   signal: AbortSignal,
 ) {
   const volumes = listVolumesToCreate(manifest);
-  for (const volume of volumes)
-    if (isStoredOutsideDocker(volume) && target === manifest.stack)
-      throw new Fault(
-        'PAYLOAD_NO_WAY',
-        `cannot restore volume ${volume.key} in place: it is stored outside Docker (driver ${volume.driver}${volume.driverOpts['device'] ? `, device ${volume.driverOpts['device']}` : ''}), so a new volume would point to the live data; use --target to restore it to a local volume under another name`,
-        { data: { volume: volume.name, cure: 'restore it under another name, and copy the data from there' } },
-      );
   const tree = getTreeDir(settings.stateDir, target);
   const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name));
   let number = newestNumber + 1;
@@ -312,8 +308,12 @@ async function allocateGeneration(
     // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
     const existing = await Promise.all(binds.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
     if (existing.includes(true)) continue;
+    if (await files.exists(`${getRetainedDir(settings.stateDir, target)}/generation-${number}`)) continue;
     const found = await Promise.all(
-      volumes.map((volume) => payloads.inspectVolume(generationVolume(target, volume.key, number), signal)),
+      volumes
+        .map((volume) => generationVolume(target, volume.key, number))
+        .flatMap((name) => [name, toRetainedVolumeName(name)])
+        .map((name) => payloads.inspectVolume(name, signal)),
     );
     if (found.every((volume) => volume === null)) break;
   }

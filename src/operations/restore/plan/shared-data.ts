@@ -2,7 +2,6 @@
 import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import type { ContainerState } from '../../../core/state/observed.ts';
 import type { OperationContext } from '../../context.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
@@ -36,23 +35,6 @@ export async function findSharedDataConflict(
     const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
     if (shared !== undefined && isActive(state))
       return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
-  }
-  return null;
-}
-
-/** Returns a reason to wait if a running container of another project mounts a volume that the restore replaces. */
-export function findReplacedVolumeConflict({ name: stack, applied, resolved, index }: EvaluatedStack): string | null {
-  for (const { key, name, external } of applied?.desired.volumes ?? []) {
-    const next = resolved.desired.volumes.find((volume) => volume.key === key)?.name ?? name;
-    if (external || next === name) continue;
-    const dependent = index.observed.containers.find(
-      (container) =>
-        container.project !== stack &&
-        isActive(container.state) &&
-        container.mounts.some((mount) => mount.name === name),
-    );
-    if (dependent)
-      return `container ${dependent.name} also mounts volume ${name} and would keep using the old data: stop it first, and mount ${next} after the restore`;
   }
   return null;
 }

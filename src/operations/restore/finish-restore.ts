@@ -1,0 +1,124 @@
+// Ends a restore whose stack runs on the restored data: brings back the other users, and retains the replaced data.
+import { asFault } from '../../core/fault.ts';
+import { type DataLocation, describeLocation, getLocationName } from '../../ports/data-mover.ts';
+import { GENERATION_FOLDER, putRetainedData } from '../../state/data-generations.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
+import { requireArchiveTools } from '../archive/read-archive.ts';
+import { createRestoredHold } from '../reconcile/request-holds.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { readCurrentFleet } from '../source/current-fleet.ts';
+import { isInOverlay } from './plan/discards.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+import { RESTORE_GRACE_MS } from './retained-data.ts';
+import { releaseUsers } from './switch/data-switch.ts';
+
+export async function finishRestore(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { store, state, clock } = journal.ctx.deps;
+  const { plan, id } = journal.record;
+  const { target } = plan;
+  const nowMs = clock.nowMs();
+  await releaseUsers(journal, signal);
+  state.request.switchLocks.delete(id);
+  retainReplacedData(journal, nowMs);
+  await removeSwitchedCopies(journal, signal);
+  const live = await readCurrentFleet(journal.ctx).catch(() => null);
+  const declared = live?.fleet.stacks.get(target)?.sourceDigest;
+  // The restore has started the stack, so an earlier manual stop no longer applies.
+  store.deleteHold(target, 'stopped', '');
+  if (plan.followGit) store.deleteHold(target, 'held', '');
+  else
+    store.putHold(target, {
+      ...createRestoredHold(plan.archive, nowMs),
+      ...(declared === undefined ? {} : { whileDeclared: declared }),
+    });
+  deleteUnusedCommits(journal);
+  publishEvent(journal.ctx.deps, {
+    stack: target,
+    level: 'info',
+    reason: 'Restored',
+    message: `from archive ${plan.archive}${target === plan.stack ? '' : ` of ${plan.stack}`}`,
+    revision: plan.commit,
+  });
+  journal.save({ phase: 'done', endedAtMs: clock.nowMs(), vaultBefore: null });
+}
+
+function retain(
+  { ctx, plan, record }: RestoreJournal,
+  kind: DataLocation['kind'],
+  name: string,
+  sinceMs: number,
+  untilMs: number,
+): void {
+  const stored = kind === 'volume' ? 'volume' : 'folder';
+  putRetainedData(ctx.deps.state, { kind: stored, name, stack: plan.target, restore: record.id, sinceMs, untilMs });
+}
+
+function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
+  const { deps } = journal.ctx;
+  const { retained, orphaned } = deps.state.volume;
+  const { replaced } = journal.plan;
+  const { targets = [], moves = [] } = journal.record.switch ?? {};
+  const untilMs = nowMs + RESTORE_GRACE_MS;
+  const until = new Date(untilMs).toISOString();
+  for (const { from, to } of moves.filter(({ role, state }) => role === 'retain' && state !== 'skipped')) {
+    const [live, copy] = [getLocationName(from), getLocationName(to)];
+    // Other data, such as that of a pruned stack, is in no safety archive, and no approver agreed to discard it.
+    const expires = replaced.some(({ name }) => name === live) || retained.get(live) || retained.get(copy);
+    if (expires) retain(journal, to.kind, copy, nowMs, untilMs);
+    journal.report(
+      describeLocation(from),
+      `replaced; the previous data is kept in ${copy} until ${expires ? until : 'you remove it'}`,
+    );
+  }
+  const switched = targets.map(({ live }) => getLocationName(live));
+  for (const name of switched) {
+    retained.delete(name);
+    orphaned.delete(name);
+  }
+  for (const { kind, name } of replaced) {
+    if (switched.some((live) => name === live || name.startsWith(`${live}/`))) continue;
+    if (isInOverlay(deps, { kind, name })) journal.report(`${kind} ${name}`, 'no longer mounted, and left untouched');
+    else {
+      retain(journal, kind, name, nowMs, untilMs);
+      journal.report(`${kind} ${name}`, `replaced; kept until ${until}`);
+    }
+  }
+}
+
+/** Removes the staged copies. One that cannot be removed is left to the garbage collection. */
+async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const { state, clock, settings } = ctx.deps;
+  const { payloads } = requireArchiveTools(ctx.deps);
+  if (!record.switch) return;
+  const copies = record.switch.targets.map(({ staged }) => staged);
+  const [staging] = GENERATION_FOLDER.exec(plan.folders[0]?.to ?? '') ?? [];
+  const inUse = Object.values(record.switch.generation?.folders ?? {});
+  if (staging !== undefined && !inUse.some((path) => path.startsWith(staging))) {
+    const tree = getTreeDir(settings.stateDir, plan.target);
+    copies.push({ kind: 'folder', path: `${tree}/${staging.slice(0, -1)}`, within: tree });
+  }
+  for (const copy of copies)
+    try {
+      await (copy.kind === 'volume' ? payloads.removeVolume(copy.name, signal) : payloads.removePath(copy, signal));
+      if (copy.kind === 'volume') state.volume.owners.delete(copy.name);
+    } catch (error) {
+      retain(journal, copy.kind, getLocationName(copy), clock.nowMs(), clock.nowMs());
+      journal.report(
+        describeLocation(copy),
+        `not removed yet: ${ctx.deps.redact(asFault(error, 'PAYLOAD_FAILED').message)}`,
+      );
+    }
+}
+
+/** Deletes the synthetic commits that are neither deployed nor rollback targets, and unpins their archives. */
+export function deleteUnusedCommits(journal: RestoreJournal): void {
+  const { store, state } = journal.ctx.deps;
+  const { target } = journal.plan;
+  const previous = state.stack.previous.get(target);
+  const rollback = state.stack.rollbacks.get(target);
+  const needed = [store.applied(target)?.revision, previous?.revision, rollback?.instead];
+  deleteSyntheticCommits(state, target, new Set(needed.filter((revision) => revision !== undefined)));
+  releaseRestorePins(state);
+}

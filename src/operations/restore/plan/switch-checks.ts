@@ -1,0 +1,99 @@
+// Checks and describes the switch of a planned restore: who is stopped for it, and what free space a copy needs.
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import { describeLocation } from '../../../ports/data-mover.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { OperationContext } from '../../context.ts';
+import { findDataReach, findUnstoppableUser, isActive, listDataUsers } from '../switch/data-users.ts';
+import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts';
+import { isStoredOutsideDocker } from './discards.ts';
+import { checkRestoreSpace } from './free-space.ts';
+
+export type SwitchCheck =
+  | { readonly kind: 'ready'; readonly lines: readonly string[] }
+  | { readonly kind: 'wait'; readonly why: string };
+
+/** The context's source must serve the plan's commit. Throws PAYLOAD_NO_WAY or PAYLOAD_NO_SPACE. */
+export async function checkSwitch(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  manifest: Manifest,
+  signal: AbortSignal,
+): Promise<SwitchCheck> {
+  const planned = await listSwitchTargets(ctx, plan, manifest, signal);
+  rejectRelocatedDevices(plan, manifest, planned);
+  const locations = planned.targets.map(({ live }) => live);
+  const users = await listDataUsers(ctx, await findDataReach(ctx, locations, signal));
+  const why = findUnstoppableUser(users) ?? (await findStrandedUser(ctx, plan, planned));
+  if (why !== null) return { kind: 'wait', why };
+  const lines = [
+    ...planned.lines,
+    ...(await checkCopies(ctx, plan, manifest, planned, signal)),
+    ...users
+      .filter((user) => user.project !== plan.target && isActive(user))
+      .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
+  ];
+  return { kind: 'ready', lines };
+}
+
+/** Moving a share's data to a local volume would take it away from the other hosts that mount the share. */
+function rejectRelocatedDevices({ stack, target }: RestorePlan, manifest: Manifest, planned: SwitchPlan): void {
+  if (target !== stack) return;
+  for (const volume of manifest.volumes.filter(isStoredOutsideDocker)) {
+    const obstacle = planned.volumeObstacles.get(volume.key);
+    if (obstacle !== undefined)
+      throw new Fault(
+        'PAYLOAD_NO_WAY',
+        `cannot restore volume ${volume.key} in place: it is stored outside Docker, and ${obstacle}; use --target to restore it to a local volume under another name`,
+        { data: { volume: volume.name } },
+      );
+  }
+}
+
+/** Returns a reason to wait if another project's running container mounts a volume that the stack stops using. */
+async function findStrandedUser(ctx: OperationContext, plan: RestorePlan, planned: SwitchPlan): Promise<string | null> {
+  const { containers } = (await ctx.observer.observe('known')).observed;
+  for (const { key, name } of ctx.deps.store.applied(plan.target)?.desired.volumes ?? []) {
+    const staged = plan.volumes.find((volume) => volume.key === key);
+    if (!staged) continue;
+    const switched = planned.targets.find(
+      (target) => target.staged.kind === 'volume' && target.staged.name === staged.name,
+    );
+    const next = switched?.create?.name ?? staged.name;
+    const user = containers.find(
+      (container) =>
+        container.project !== plan.target &&
+        isActive(container) &&
+        container.mounts.some((mount) => mount.name === name),
+    );
+    if (user && next !== name)
+      return `container ${user.name} also mounts volume ${name} and would keep using the old data: stop it first, and mount ${next} after the restore`;
+  }
+  return null;
+}
+
+/** A copied volume needs space for its previous contents too, and for the restored ones twice. */
+async function checkCopies(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  manifest: Manifest,
+  { targets }: SwitchPlan,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { payloads } = requireArchiveTools(ctx.deps);
+  const lines: string[] = [];
+  let copiedBytes = 0;
+  for (const { live, staged } of targets) {
+    if ((await payloads.findMoveMethod(live, signal)) !== 'copy') continue;
+    lines.push(`${describeLocation(live)} cannot be renamed on this host: its users stay stopped while it is copied`);
+    if (live.kind !== 'volume' || staged.kind !== 'volume') continue;
+    const { payload } = plan.volumes.find(({ name }) => name === staged.name) ?? {};
+    const restored = manifest.payloads.find(({ kind, name }) => kind === 'volume' && name === payload);
+    const liveBytes = await payloads.volumeSizeBytes(live.name, signal).catch(() => null);
+    copiedBytes += Math.max(liveBytes ?? 0, restored?.plainBytes ?? 0);
+  }
+  if (copiedBytes > 0)
+    await checkRestoreSpace(ctx, [{ manifest, target: plan.target, safety: plan.safety, copiedBytes }], signal);
+  return lines;
+}

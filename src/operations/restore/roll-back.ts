@@ -1,0 +1,110 @@
+// Returns a stack to the data, secrets and revision that it had before a failed restore.
+import { asFault, Fault } from '../../core/fault.ts';
+import { putGeneration } from '../../state/data-generations.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { requireArchiveTools } from '../archive/read-archive.ts';
+import { unquiesceStack } from '../backup/quiesce.ts';
+import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { needsWork } from '../reconcile/needs-work.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import { removePlaintext } from '../sops/plaintext.ts';
+import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
+import { deleteUnusedCommits } from './finish-restore.ts';
+import { removeFirstBoot } from './first-boot.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+import { listProjectVolumes } from './restore-record.ts';
+import { rollBackSecrets } from './restore-secrets.ts';
+import { removeStagedData } from './stage-data.ts';
+import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
+
+/** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */
+export async function rollBack(journal: RestoreJournal): Promise<void> {
+  const { store, state, clock, files, settings } = journal.ctx.deps;
+  const { signal } = new AbortController();
+  const { plan, before } = journal.record;
+  const { target } = plan;
+  try {
+    await removeFirstBoot(journal.ctx, plan, signal);
+    // Hooks may start services, so they must end before the data moves. If they fail, the deploy sets the replica counts.
+    if (plan.live !== null && !journal.record.switch?.undo)
+      await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);
+    await undoSwitch(journal, signal);
+    putGeneration(state, target, before.generation);
+    await rollBackSecrets(journal);
+    if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);
+    const applied = store.applied(target);
+    if (applied && plan.live !== null) {
+      await redeployPrevious(journal, applied.revision, signal);
+    } else if (plan.live === null) {
+      await journal.ctx.runtimeFor(target).remove({ project: target }, signal);
+      await removePlaintext(journal.ctx.deps, target);
+      const { payloads } = requireArchiveTools(journal.ctx.deps);
+      for (const name of await listProjectVolumes(journal.ctx, target))
+        if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);
+      await files.materialize({
+        directory: getTreeDir(settings.stateDir, target),
+        files: [],
+        before: store.written(target),
+        read: () => Promise.reject(new Error("unexpected read while removing the stack's files")),
+      });
+      state.clearStack(target, 'reset');
+      state.stack.installing.delete(target);
+      journal.report(target, 'removed by the rollback');
+    }
+    await releaseUsers(journal, signal);
+    state.request.switchLocks.delete(journal.record.id);
+    await removeJobContainers(journal, signal);
+    await removeSwitchLeftovers(journal, signal);
+    await removeStagedData(journal, signal);
+    for (const { name } of plan.volumes) journal.report(`volume ${name}`, 'removed by the rollback');
+    reinstateHold(journal);
+    deleteUnusedCommits(journal);
+  } catch (error) {
+    const fault = asFault(error, 'RESTORE_FAILED');
+    // The other users need not wait for this stack once their data is back. The next attempt reports a failure.
+    if (journal.record.switch?.isUndone) await releaseUsers(journal, signal).catch(() => {});
+    journal.report('going back', `the rollback is incomplete: ${journal.ctx.deps.redact(fault.message)}`);
+    throw new Fault(
+      'RESTORE_FAILED',
+      `the restore of ${target} failed (${journal.record.fault?.message ?? ''}), and its rollback is incomplete: ${fault.message}`,
+      { data: { restore: journal.record.id }, cause: error },
+    );
+  }
+  publishEvent(journal.ctx.deps, {
+    stack: target,
+    level: 'error',
+    reason: 'RestoreFailed',
+    message: `${journal.record.fault?.message ?? ''}; ${plan.live === null ? 'the new stack was removed' : 'rolled back to the previous data'}`,
+    revision: plan.commit,
+  });
+  journal.save({ phase: 'failed', endedAtMs: clock.nowMs(), vaultBefore: null });
+}
+
+async function redeployPrevious(journal: RestoreJournal, revision: string, signal: AbortSignal): Promise<void> {
+  const { ctx } = journal;
+  const { target } = journal.plan;
+  await unquiesceStack(ctx, target, signal);
+  await releaseProviders(journal, revision, signal);
+  const evaluated = await evaluateWithImages(ctx, target, revision);
+  if (needsWork(evaluated)) await deployForRestore(ctx, evaluated, 'heal', signal);
+  journal.report(target, 'rolled back to its previous data');
+}
+
+/** Finished hook jobs still mount the staged and new volumes and would block their removal. */
+async function removeJobContainers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const names = new Set([
+    ...journal.plan.volumes.map((volume) => volume.name),
+    ...(journal.record.switch?.created ?? []),
+  ]);
+  const { containers } = (await journal.ctx.observer.observe('known')).observed;
+  for (const container of containers)
+    if (container.project === journal.plan.target && container.mounts.some((mount) => names.has(mount.name)))
+      await journal.ctx.deps.engine.remove(container.id, signal);
+}
+
+function reinstateHold(journal: RestoreJournal): void {
+  const { store } = journal.ctx.deps;
+  const { hold } = journal.record.before;
+  if (hold) store.putHold(journal.plan.target, hold);
+  else store.deleteHold(journal.plan.target, 'held', '');
+}

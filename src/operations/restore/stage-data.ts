@@ -1,0 +1,99 @@
+// Writes and verifies the archived data next to the live data, and removes these copies again.
+import { Fault } from '../../core/fault.ts';
+import { LABELS } from '../../core/state/labels.ts';
+import { assertLeasesHeld } from '../../state/lease-scope.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
+import { getTreeDir } from '../resolve/paths.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+import { removeDataFolder } from './retained-data.ts';
+
+export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { files, settings } = journal.ctx.deps;
+  const { archives, payloads } = requireArchiveTools(journal.ctx.deps);
+  const { target } = journal.plan;
+  const { manifest } = await readArchive(archives, journal.plan.archive);
+  const findPayload = (kind: string, name: string) => {
+    const found = manifest.payloads.find((payload) => payload.kind === kind && payload.name === name);
+    if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
+    return found;
+  };
+  const isStaged = (name: string): boolean => journal.record.staged.includes(name);
+  const markStaged = (name: string, kind: string): void =>
+    journal.report(`${kind} ${name}`, 'written and verified', { staged: [...journal.record.staged, name] });
+  for (const staged of journal.plan.volumes) {
+    if (isStaged(staged.name)) continue;
+    await removeStagedVolume(journal, staged.name, signal);
+    const volume = {
+      kind: 'volume' as const,
+      name: staged.name,
+      driverOpts: staged.driverOpts,
+      labels: {
+        ...staged.labels,
+        'com.docker.compose.project': target,
+        'com.docker.compose.volume': staged.key,
+        'com.docker.compose.config-hash': staged.hash,
+        [LABELS.restore]: journal.record.id,
+      },
+    };
+    if (staged.payload === null) await payloads.createVolume(volume, signal);
+    else {
+      const expected = findPayload('volume', staged.payload);
+      const open = () => archives.store.readBlob(expected.blob.digest, signal);
+      const { notRestored } = await payloads.write(open, volume, {
+        signal,
+        expected,
+        assertOwnership: assertLeasesHeld,
+      });
+      for (const lost of notRestored) journal.note(`volume ${staged.name}: not restored: ${lost}`);
+    }
+    markStaged(staged.name, 'volume');
+  }
+  const tree = getTreeDir(settings.stateDir, target);
+  await protectSealed(journal.ctx.deps, journal.plan.made);
+  // A folder comes before the folders inside it, which staging it would remove.
+  for (const folder of journal.plan.folders.toSorted((a, b) => a.to.length - b.to.length)) {
+    const path = `${tree}/${folder.to}`;
+    if (isStaged(path)) continue;
+    assertNotLive(journal, folder.to);
+    const expected = findPayload('bind', folder.payload);
+    // Remove the leftovers of an earlier attempt. Nothing else writes to a generation before it is mounted.
+    await removeDataFolder(journal.ctx.deps, path, signal);
+    await files.ensureFolder(path.slice(0, path.lastIndexOf('/')));
+    await payloads.write(
+      () => archives.store.readBlob(expected.blob.digest, signal),
+      { kind: 'folder', path, within: tree },
+      { signal, expected, assertOwnership: assertLeasesHeld },
+    );
+    await restoreSealedIn(journal.ctx.deps, journal.plan.made, folder.path, path);
+    markStaged(path, 'folder');
+  }
+}
+
+/** Protects the folders that the live stack mounts from being overwritten or removed, even by a stale plan. */
+function assertNotLive(journal: RestoreJournal, folder: string): void {
+  const { before } = journal.record;
+  if (Object.values(before.generation?.folders ?? {}).includes(folder))
+    throw new Fault('PLAN_STALE', `cannot stage into ${folder}: it holds the live data of ${journal.plan.target}`);
+}
+
+/** Removes the volume only if this restore created it. */
+async function removeStagedVolume(journal: RestoreJournal, name: string, signal: AbortSignal): Promise<void> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  const found = await payloads.inspectVolume(name, signal);
+  if (found?.labels[LABELS.restore] === journal.record.id) await payloads.removeVolume(name, signal);
+  // A later volume with the same name must have its ownership set again.
+  if (found === null || found.labels[LABELS.restore] === journal.record.id)
+    journal.ctx.deps.state.volume.owners.delete(name);
+}
+
+export async function removeStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { settings } = journal.ctx.deps;
+  const tree = getTreeDir(settings.stateDir, journal.plan.target);
+  for (const { name } of journal.plan.volumes) await removeStagedVolume(journal, name, signal);
+  for (const { to } of journal.plan.folders) {
+    assertNotLive(journal, to);
+    await removeDataFolder(journal.ctx.deps, `${tree}/${to}`, signal);
+  }
+  journal.save({ staged: [] });
+}

@@ -1,0 +1,288 @@
+// Puts the staged data under its declared names while no container uses it, or puts the previous data back.
+import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/state/bind-mounts.ts';
+import { LABELS } from '../../../core/state/labels.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
+import type { Written } from '../../../ports/files.ts';
+import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../state/records/data-switch.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { isStoredOutsideDocker } from '../plan/discards.ts';
+import type { RestoreJournal } from '../restore-journal.ts';
+import { hasPlacingBegun, isMoveComplete, planMoves, planUndo, runMove } from './data-moves.ts';
+import {
+  bringBackUsers,
+  declaresData,
+  findDataReach,
+  findUnstoppableUser,
+  isActive,
+  isHelper,
+  listDataUsers,
+  stopUsers,
+  toDataUser,
+} from './data-users.ts';
+import { putSwitchLock } from './switch-lock.ts';
+import { listSwitchTargets } from './switch-targets.ts';
+
+/** A container that keeps starting again is controlled by something else, such as systemd. */
+const MAX_STOP_ROUNDS = 3;
+
+function getSwitch({ record }: RestoreJournal): DataSwitch {
+  if (!record.switch) throw new Error(`restore ${record.id} has not begun its switch`);
+  return record.switch;
+}
+
+const saveSwitch = (journal: RestoreJournal, change: Partial<DataSwitch>): void =>
+  journal.save({ switch: { ...getSwitch(journal), ...change } });
+
+/** Afterwards the live locations hold the restored data, and their users are still stopped. It can be repeated. */
+export async function switchData(journal: RestoreJournal, signal: AbortSignal): Promise<DataSwitch> {
+  if (!journal.record.switch) await beginSwitch(journal, signal);
+  const { targets, moves } = getSwitch(journal);
+  if (targets.length === 0) return getSwitch(journal);
+  if (!moves.every(isMoveComplete)) await createVolumes(journal, signal);
+  if (moves.some(({ state }) => state !== 'pending' && state !== 'skipped')) await assertUnused(journal, signal);
+  await stopDataUsers(journal, signal);
+  await runMoves(journal, 'moves', signal);
+  await assertUnused(journal, signal);
+  putFileRecords(journal, {});
+  await removeOwnUsers(journal, signal);
+  limitLock(journal, () => true);
+  return getSwitch(journal);
+}
+
+async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan } = journal;
+  const { archives, payloads } = requireArchiveTools(ctx.deps);
+  const { manifest } = await readArchive(archives, plan.archive);
+  const { targets, generation, lines } = await listSwitchTargets(ctx, plan, manifest, signal);
+  const exists = async (location: DataLocation): Promise<boolean> =>
+    location.kind === 'volume'
+      ? (await payloads.inspectVolume(location.name, signal)) !== null
+      : (await payloads.findContents(location, signal)) !== 'missing';
+  const created: string[] = [];
+  for (const { live, retained } of targets) {
+    if (await exists(retained))
+      throw new Fault(
+        'PAYLOAD_EXISTS',
+        `cannot keep the contents of ${describeLocation(live)}: ${describeLocation(retained)} already exists`,
+      );
+    if (live.kind === 'volume' && !(await exists(live))) created.push(live.name);
+  }
+  // A new volume that points to a device, such as an NFS share, has that device's contents.
+  const isEmpty = ({ live, create }: SwitchTarget): boolean =>
+    created.includes(getLocationName(live)) &&
+    !isStoredOutsideDocker({ driver: create?.driver ?? 'local', driverOpts: create?.driverOpts ?? {} });
+  const written = Object.fromEntries(
+    Object.entries(ctx.deps.store.written(plan.target)).filter(([path]) => isSwitched(journal, targets, path)),
+  );
+  journal.save({ switch: { targets, generation, created, written, users: [], moves: planMoves(targets, isEmpty) } });
+  for (const line of lines) journal.note(line);
+}
+
+function isSwitched({ ctx, plan }: RestoreJournal, targets: readonly SwitchTarget[], path: string): boolean {
+  const hostPath = `${getTreeDir(ctx.deps.settings.stateDir, plan.target)}/${path}`;
+  return targets.some(
+    ({ live, keeps = [] }) =>
+      live.kind !== 'volume' &&
+      isWithin(hostPath, live.path) &&
+      !keeps.some((kept) => isWithin(hostPath, `${live.path}/${kept}`)),
+  );
+}
+
+/** Replaces the records of the tracked files in the switched folders, because the files themselves were replaced. */
+function putFileRecords(journal: RestoreJournal, records: Written): void {
+  const { store } = journal.ctx.deps;
+  const { target } = journal.plan;
+  const { targets } = getSwitch(journal);
+  if (targets.every(({ live }) => live.kind === 'volume')) return;
+  const others = Object.entries(store.written(target)).filter(([path]) => !isSwitched(journal, targets, path));
+  store.putWritten(target, { ...Object.fromEntries(others), ...records });
+}
+
+async function createVolumes(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { deps } = journal.ctx;
+  const { payloads } = requireArchiveTools(deps);
+  const { targets, created, moves } = getSwitch(journal);
+  const isMissing = async (name: string): Promise<boolean> => (await payloads.inspectVolume(name, signal)) === null;
+  for (const { live, create } of targets)
+    if (live.kind === 'volume' && created.includes(live.name) && (await isMissing(live.name))) {
+      deps.state.volume.owners.delete(live.name);
+      await payloads.createVolume(create ?? live, signal);
+    }
+  for (const { to, role, state, target } of moves)
+    if (role === 'retain' && state === 'pending' && to.kind === 'volume' && (await isMissing(to.name))) {
+      // Compose's own volume label would make it mistake this volume for the declared one.
+      const key = targets[target]?.create?.labels?.['com.docker.compose.volume'] ?? '';
+      const labels = { 'com.docker.compose.project': journal.plan.target, [LABELS.retained]: key };
+      await payloads.createVolume({ ...to, labels }, signal);
+    }
+}
+
+async function runMoves(journal: RestoreJournal, list: 'moves' | 'undo', signal: AbortSignal): Promise<void> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  const getMoves = (): readonly DataMove[] => getSwitch(journal)[list] ?? [];
+  for (const [index, move] of getMoves().entries()) {
+    const save = (state: DataMove['state']): void => {
+      saveSwitch(journal, { [list]: getMoves().with(index, { ...move, state }) });
+      if (state === 'copying') journal.note(`copying ${describeLocation(move.from)} to ${describeLocation(move.to)}`);
+    };
+    await runMove(payloads, move, save, signal);
+  }
+}
+
+/** A container that someone started by hand may have written to partial data, so the restore must roll back. */
+async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const started = (await listUsers(journal, signal)).find((user) => isActive(user) && !isHelper(user));
+  if (started)
+    throw new Fault('RESTORE_FAILED', `container ${started.name} was started while its data was being replaced`);
+}
+
+const findReach = (journal: RestoreJournal, signal: AbortSignal) =>
+  findDataReach(
+    journal.ctx,
+    getSwitch(journal).targets.map(({ live }) => live),
+    signal,
+  );
+
+const listUsers = async (journal: RestoreJournal, signal: AbortSignal): Promise<readonly ObservedContainer[]> =>
+  listDataUsers(journal.ctx, await findReach(journal, signal));
+
+/** Locks the other stacks out, then records and stops every user. After a crash it finds those that were started. */
+async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const reach = await findReach(journal, signal);
+  const projects = new Set((await listDataUsers(ctx, reach)).map(({ project }) => project));
+  for (const { project } of getSwitch(journal).users) projects.add(project);
+  const dependents = ctx.deps.store
+    .allApplied()
+    .filter(({ stack, desired }) => stack !== plan.target && (projects.has(stack) || declaresData(reach, desired)))
+    .map(({ stack }) => stack);
+  const locations = getSwitch(journal).targets.map(({ live }) => getLocationName(live));
+  await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
+  for (let round = 1; ; round++) {
+    const users = await listDataUsers(ctx, reach);
+    const known = getSwitch(journal).users;
+    // A rollback must not start the containers of the restored version on the previous data.
+    const isRestoredVersion = ({ project }: DataUser): boolean => record.phase === 'back' && project === plan.target;
+    const added = users
+      .filter((user) => !isHelper(user) && !known.some(({ id }) => id === user.id))
+      .map(toDataUser)
+      .filter((user) => !isRestoredVersion(user));
+    const unstoppable = record.phase === 'back' ? null : findUnstoppableUser(users);
+    if (unstoppable !== null) throw new Fault('RESTORE_FAILED', unstoppable);
+    if (added.length > 0) saveSwitch(journal, { users: [...known, ...added] });
+    const active = users.filter(isActive);
+    if (active.length > 0 && round > MAX_STOP_ROUNDS)
+      throw new Fault('RESTORE_FAILED', `cannot stop container ${active[0]?.name}: something keeps starting it`);
+    if (active.length > 0) journal.note(`stopping ${active.map(({ name }) => name).join(', ')}`);
+    await stopUsers(ctx, users, signal);
+    if (active.length === 0) return;
+  }
+}
+
+/**
+ * The deploy then creates fresh containers and runs one-shot services again. A container with an anonymous volume stays,
+ * because Compose finds that volume only through it.
+ */
+async function removeOwnUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const hasAnonymousVolume = ({ mounts }: ObservedContainer): boolean =>
+    mounts.some(({ name }) => /^[0-9a-f]{64}$/.test(name));
+  for (const user of await listUsers(journal, signal))
+    if (user.project === journal.plan.target && user.configHash !== '' && !user.oneOff && !hasAnonymousVolume(user))
+      await journal.ctx.deps.engine.remove(user.id, signal);
+}
+
+/** Marks the data as complete, and keeps only the selected stacks locked. */
+function limitLock({ ctx, record }: RestoreJournal, staysLocked: (stack: string) => boolean): void {
+  const { switchLocks } = ctx.deps.state.request;
+  const lock = switchLocks.get(record.id);
+  if (lock) switchLocks.put(record.id, { ...lock, dependents: lock.dependents.filter(staysLocked), locations: [] });
+}
+
+/** Brings back the stopped containers of the selected projects. Call it only while the data is complete. */
+export async function releaseUsers(
+  journal: RestoreJournal,
+  signal: AbortSignal,
+  isSelected: (project: string) => boolean = () => true,
+): Promise<void> {
+  const { ctx, record } = journal;
+  if (!record.switch) return;
+  const users = record.switch.users.filter(({ project }) => isSelected(project));
+  const failures = await bringBackUsers(ctx, users, signal);
+  for (const { name, project, state } of users) {
+    const failure = failures.get(name);
+    if (failure !== undefined) journal.report(`container ${name}`, `could not be started: ${ctx.deps.redact(failure)}`);
+    else if (project !== journal.plan.target && state !== 'stopped')
+      journal.report(`container ${name}`, 'stopped for the switch and started again');
+  }
+  if (users.length > 0) saveSwitch(journal, { users: record.switch.users.filter((user) => !users.includes(user)) });
+  limitLock(journal, (stack) => !isSelected(stack));
+}
+
+/** Brings back the stacks that the revision depends on, because it cannot become healthy without them. */
+export async function releaseProviders(journal: RestoreJournal, commit: string, signal: AbortSignal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  if (!ctx.deps.state.request.switchLocks.get(record.id)?.dependents.length) return;
+  const snapshots = [await ctx.reader.read(commit), await readCurrentFleet(ctx).catch(() => null)];
+  // The commit of a restore keeps the stack's plugs, but not its `dependsOn`.
+  const providers = snapshots.flatMap((snapshot) => {
+    const stack = snapshot?.fleet.stacks.get(plan.target);
+    return stack ? [...Object.values(stack.integrate), ...stack.dependsOn] : [];
+  });
+  await releaseUsers(journal, signal, (project) => providers.includes(project));
+}
+
+/** Drops the stack's own services from the journal once a deploy has set their state and restart policy. */
+export async function dropDeployedUsers(journal: RestoreJournal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  if (!record.switch?.users.length) return;
+  const { containers } = (await ctx.observer.observe('known')).observed;
+  const services = ctx.deps.store.applied(plan.target)?.desired.services.map(({ name }) => name) ?? [];
+  const isDeployed = ({ id, project }: DataUser): boolean =>
+    project === plan.target &&
+    containers.some((container) => container.id === id && !container.oneOff && services.includes(container.service));
+  saveSwitch(journal, { users: record.switch.users.filter((user) => !isDeployed(user)) });
+}
+
+/** Afterwards the live locations hold their previous data, and their users are still stopped. It can be repeated. */
+export async function undoSwitch(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { payloads } = requireArchiveTools(journal.ctx.deps);
+  if (!journal.record.switch) return;
+  const { targets, moves, undo, written, isUndone } = getSwitch(journal);
+  if (!isUndone) {
+    if (!undo) saveSwitch(journal, { undo: await planUndo(payloads, moves, signal) });
+    const added = moves.filter(
+      ({ role, state, target }) => role === 'retain' && state === 'skipped' && hasPlacingBegun(moves, target),
+    );
+    if (added.length + (getSwitch(journal).undo?.length ?? 0) > 0) {
+      await stopDataUsers(journal, signal);
+      // Do this before the moves, which may put the previous data of an enclosing folder at the same path.
+      if (getSwitch(journal).undo?.every(({ state }) => state === 'pending'))
+        for (const { from } of added) if (from.kind !== 'volume') await payloads.removePath(from, signal);
+      await runMoves(journal, 'undo', signal);
+      if (moves.every(isMoveComplete)) await removeOwnUsers(journal, signal);
+    }
+    if (targets.length > 0) putFileRecords(journal, written);
+    saveSwitch(journal, { isUndone: true });
+  }
+  limitLock(journal, () => true);
+}
+
+/** Removes the locations that a rolled back switch created. The previous data is back in place, so none is needed. */
+export async function removeSwitchLeftovers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { deps } = journal.ctx;
+  const { payloads } = requireArchiveTools(deps);
+  if (!journal.record.switch?.isUndone) return;
+  const { targets, created } = journal.record.switch;
+  for (const { retained } of targets)
+    await (retained.kind === 'volume'
+      ? payloads.removeVolume(retained.name, signal)
+      : payloads.removePath(retained, signal));
+  for (const name of created) {
+    await payloads.removeVolume(name, signal);
+    deps.state.volume.owners.delete(name);
+  }
+}

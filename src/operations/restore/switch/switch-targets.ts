@@ -1,0 +1,200 @@
+// Decides where each staged volume and folder goes: under its declared name, unless that would harm other data.
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
+import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
+import { describeDeclaredVolume, type Generation } from '../../../core/render/variant.ts';
+import { isWithin } from '../../../core/state/bind-mounts.ts';
+import type { DesiredVolume } from '../../../core/state/desired.ts';
+import type { DataLocation } from '../../../ports/data-mover.ts';
+import type { NewVolume } from '../../../ports/payloads.ts';
+import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
+import type { SwitchTarget } from '../../../state/records/data-switch.ts';
+import type { RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { OperationContext } from '../../context.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { readPins } from '../../overlay/pins.ts';
+import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
+import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
+
+export interface SwitchPlan {
+  /** A folder comes before the targets inside it. */
+  readonly targets: readonly SwitchTarget[];
+  /** The stack's data locations after the switch. */
+  readonly generation: Generation | null;
+  /** Explains each volume and folder that stays where it was staged. */
+  readonly lines: readonly string[];
+  /** Why a volume stays where it was staged, by its key. */
+  readonly volumeObstacles: ReadonlyMap<string, string>;
+}
+
+interface DeclaredVolume {
+  readonly name?: string;
+  readonly external?: unknown;
+  readonly driver?: string;
+  readonly driver_opts?: Readonly<Record<string, string>>;
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+export const retainedVolume = (stagedName: string): DataLocation => ({
+  kind: 'volume',
+  name: toRetainedVolumeName(stagedName),
+});
+
+/** `name` is a relative path that no other restore of the stack uses, such as a staging path. */
+export function retainedPath(
+  { settings }: Dependencies,
+  { target }: RestorePlan,
+  name: string,
+  kind: 'folder' | 'file' = 'folder',
+): DataLocation {
+  const within = getRetainedDir(settings.stateDir, target);
+  return { kind, path: `${within}/${name.replace(/^\./, '')}`, within };
+}
+
+/** Changes nothing. The context's source must serve the plan's commit. */
+export async function listSwitchTargets(
+  ctx: OperationContext,
+  plan: RestorePlan,
+  manifest: Manifest,
+  signal: AbortSignal,
+): Promise<SwitchPlan> {
+  const { deps } = ctx;
+  const staged = mergeGenerations(deps.state.stack.generations.get(plan.target), plan.generation);
+  // Nothing else mounts the data of a drill, which is removed again.
+  if (plan.made.enclosed) return { targets: [], generation: staged, lines: [], volumeObstacles: new Map() };
+  const snapshot = await ctx.reader.read(plan.commit);
+  const stack = snapshot.fleet.stacks.get(plan.target);
+  if (!stack) throw new Error(`the commit of the restore does not declare ${plan.target}`);
+  const resolved = await ctx.resolver.resolve(stack, snapshot, signal, {
+    generation: { volumes: {}, folders: staged.folders },
+  });
+  const model = await resolved.modelText(signal);
+  const definitions = (JSON.parse(model) as { volumes?: Readonly<Record<string, DeclaredVolume>> }).volumes ?? {};
+  const targets: SwitchTarget[] = [];
+  const lines: string[] = [];
+  const volumeObstacles = new Map<string, string>();
+  const [volumes, folders, declared] = [{ ...staged.volumes }, { ...staged.folders }, { ...staged.declared }];
+
+  for (const volume of plan.volumes) {
+    const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
+    if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
+    const create = defineVolume(plan.target, desired, definitions[volume.key] ?? {});
+    const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
+    if (obstacle === null) {
+      targets.push(toVolumeTarget(volume, create));
+      delete volumes[volume.key];
+      delete declared[volume.key];
+    } else {
+      lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${desired.name}: ${obstacle}`);
+      volumeObstacles.set(volume.key, obstacle);
+      declared[volume.key] = describeDeclaredVolume(desired);
+    }
+  }
+
+  const tree = getTreeDir(deps.settings.stateDir, plan.target);
+  const isTracked = (path: string): boolean => stack.files.some((file) => file.path === path);
+  const otherMounts = listDeclaredMounts(model)
+    .filter(({ type, source }) => type === 'bind' && source.startsWith(`${tree}/`))
+    .map(({ source, isReadOnly }) => ({ path: source.slice(tree.length + 1), isReadOnly }))
+    .filter(({ path }) => !isTracked(path));
+  for (const folder of listOutermost(plan.folders)) {
+    const live = { kind: 'folder', path: `${tree}/${folder.path}`, within: tree } as const;
+    const obstacle = await findFolderObstacle(deps, plan.target, folder, live, signal);
+    if (obstacle !== null) {
+      lines.push(`folder ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
+      continue;
+    }
+    for (const { path } of plan.folders) if (isWithin(path, folder.path)) delete folders[path];
+    // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
+    const keeps: { path: string }[] = [];
+    for (const { path, isReadOnly } of otherMounts) {
+      if (!path.startsWith(`${folder.path}/`)) continue;
+      const inner = path.slice(folder.path.length + 1);
+      if (!isReadOnly || !(await deps.files.exists(`${tree}/${folder.to}/${inner}`))) keeps.push({ path: inner });
+    }
+    targets.push({
+      live,
+      staged: { kind: 'folder', path: `${tree}/${folder.to}`, within: tree },
+      retained: retainedPath(deps, plan, folder.to),
+      keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
+    });
+  }
+  const isDeclared = Object.keys(volumes).length + Object.keys(folders).length === 0;
+  const names = Object.keys(declared).length > 0 ? { declared } : {};
+  return { targets, generation: isDeclared ? null : { volumes, folders, ...names }, lines, volumeObstacles };
+}
+
+const listOutermost = <Entry extends { readonly path: string }>(entries: readonly Entry[]): readonly Entry[] =>
+  entries.filter(({ path }) => !entries.some((outer) => path.startsWith(`${outer.path}/`)));
+
+const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume): SwitchTarget => ({
+  live: { kind: 'volume', name: create.name },
+  staged: { kind: 'volume', name },
+  retained: retainedVolume(name),
+  create,
+});
+
+/** Defines the volume as Compose would create it. */
+function defineVolume(project: string, { key, name, hash }: DesiredVolume, definition: DeclaredVolume): NewVolume {
+  const decode = (values: Readonly<Record<string, string>> = {}) =>
+    Object.fromEntries(Object.entries(values).map(([name, value]) => [name, String(value).replaceAll('$$', '$')]));
+  return {
+    kind: 'volume',
+    name,
+    driver: definition.driver ?? 'local',
+    driverOpts: decode(definition.driver_opts),
+    labels: {
+      ...decode(definition.labels),
+      'com.docker.compose.project': project,
+      'com.docker.compose.volume': key,
+      'com.docker.compose.config-hash': hash,
+    },
+  };
+}
+
+/** Returns why the declared volume must not get the restored data, or null if it may. */
+async function findVolumeObstacle(
+  { deps }: OperationContext,
+  { stack, target }: RestorePlan,
+  manifest: Manifest,
+  desired: DesiredVolume,
+  { driver = 'local', driverOpts = {} }: NewVolume,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { payloads } = requireArchiveTools(deps);
+  const { key, name } = desired;
+  const current = deps.store.applied(target)?.desired.volumes.find((volume) => volume.name === name);
+  const existing = await payloads.inspectVolume(name, signal);
+  const archived = manifest.volumes.find((volume) => volume.key === key);
+  const isOutside = isStoredOutsideDocker({ driver, driverOpts });
+  if (isTmpfsVolume({ driverOpts })) return 'a tmpfs volume loses its contents when no container uses it';
+  if (current && current.key !== key) return `it now holds the data of volume ${current.key}`;
+  if (!current) {
+    const owner =
+      deps.store
+        .allApplied()
+        .find((other) => other.desired.volumes.some((used) => used.name === name && !used.external))?.stack ??
+      existing?.labels['com.docker.compose.project'] ??
+      (target !== stack && archived?.name === name ? stack : target);
+    if (owner !== target) return `that name belongs to ${owner}`;
+    if (isOutside && (target !== stack || !archived || !isStoredOutsideDocker(archived)))
+      return 'its driver options point to the data of the original stack';
+  }
+  const hash = existing?.labels['com.docker.compose.config-hash'] ?? '';
+  if (hash !== '' && !matchesResourceHash(desired, hash)) return 'it exists with another configuration';
+  const method = await payloads.findMoveMethod({ kind: 'volume', name }, signal, { isMountedOnDemand: isOutside });
+  return typeof method === 'string' ? null : `replacing its contents needs a helper container, and ${method.obstacle}`;
+}
+
+async function findFolderObstacle(
+  deps: Dependencies,
+  stack: string,
+  { path }: StagedFolder,
+  live: DataLocation,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (readPins(deps.state, stack).has(path)) return 'the folder in the overlay is left untouched';
+  const method = await requireArchiveTools(deps).payloads.findMoveMethod(live, signal);
+  return typeof method === 'string' ? null : method.obstacle;
+}

@@ -1,0 +1,42 @@
+// Moves the contents of volumes, folders and files. The caller must have stopped every container that uses them.
+
+/** A folder or file must not resolve to a path outside the folder `within`. Its own link is never followed. */
+export type DataLocation =
+  | { readonly kind: 'volume'; readonly name: string }
+  | { readonly kind: 'folder' | 'file'; readonly path: string; readonly within: string };
+
+export type MoveMethod = 'rename' | 'copy';
+
+/** `unknown` is a volume that this process cannot see on the host. A file or an unreadable folder is `filled`. */
+export type DataContents = 'missing' | 'empty' | 'filled' | 'unknown';
+
+export interface DataMover {
+  /**
+   * Returns the fastest method that may replace the contents exactly, or the reason why none can. The location need not
+   * exist yet: `isMountedOnDemand` says that such a volume will not have its contents in the engine's data root.
+   */
+  findMoveMethod(
+    location: DataLocation,
+    signal: AbortSignal,
+    options?: { readonly isMountedOnDemand: boolean },
+  ): Promise<MoveMethod | { readonly obstacle: string }>;
+  /** A volume is `missing` after its contents were renamed away. Throws PAYLOAD_MISSING if it does not exist at all. */
+  findContents(location: DataLocation, signal: AbortSignal): Promise<DataContents>;
+  /** Deletes the contents of a volume or folder, or deletes a file. Succeeds if there is nothing to delete. */
+  clearData(location: DataLocation, signal: AbortSignal): Promise<void>;
+  /** Clears a folder or file and removes its own entry too. */
+  removePath(location: Exclude<DataLocation, { kind: 'volume' }>, signal: AbortSignal): Promise<void>;
+  /**
+   * Atomically and durably renames `from` to the cleared location `to`. Returns false, with nothing changed, if the
+   * file system refuses, for example between two disks.
+   */
+  renameData(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<boolean>;
+  /** Copies into the cleared location `to`, with owners and attributes, then flushes and verifies the copy. */
+  copyData(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<void>;
+}
+
+/** The Docker volume name or the absolute path. */
+export const getLocationName = (location: DataLocation): string =>
+  location.kind === 'volume' ? location.name : location.path;
+
+export const describeLocation = (location: DataLocation): string => `${location.kind} ${getLocationName(location)}`;
