@@ -271,8 +271,7 @@ describe('a stack created by a request', () => {
     expect([names(world), store.values('restored/').size, store.values('archive-pin/').size]).toEqual([['shop'], 0, 0]);
     expect(world.sim.world.container('shop-web-1').state).toBe('running');
     const volumes = () => [...world.sim.world.engine.volumes.keys()].filter((name) => name.startsWith('shop2'));
-    expect(volumes()).toHaveLength(1);
-    expect(state.stack.generations.get('shop2')).not.toBeNull();
+    expect(volumes()).toEqual(['shop2_data']);
     await purged(world);
     expect([volumes(), state.stack.generations.get('shop2'), names(world)]).toEqual([[], null, ['shop']]);
   });
@@ -363,6 +362,7 @@ describe('a stack that was restored', () => {
         volumes: { data: 'old' },
         folders: { 'stacks/shop/conf': 'old conf' },
       });
+      world.mover.method = 'none';
       const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', archive }, never));
       if (result.kind === 'wait') throw new Error(result.why);
       await world.sim.run(restore(world.ctx, result.plan, { signal: never, backup: world.backup, id: 'r1' }));

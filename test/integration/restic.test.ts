@@ -179,7 +179,7 @@ describe('a stack with data in restic', () => {
       backup: () => Promise.reject(new Error('nothing lives there')),
       id: 'copy',
     });
-    const path = mountpoint(`${COPY}_data_g1`);
+    const path = mountpoint(`${COPY}_data`);
     expect(hashFolder(path)).toBe((await readPayloads(first))[0]!.plainDigest);
     const { uid, gid, mode } = statSync(path);
     expect([uid, gid, mode & 0o7777]).toEqual([26, 26, 0o700]);

@@ -76,6 +76,7 @@ async function deployShop(
   expect([...second!.failures.values()].map(String)).toEqual([]);
   world.data.set('shop_data', 'new data');
   world.data.set('shop_cache', 'cache');
+  mkdirSync(join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf'), { recursive: true });
   return { world, archive };
 }
 
@@ -95,10 +96,10 @@ function expectRestored(world: RestoreWorld, cache = 'cache'): void {
   expect(world.readMount('shop-web-1', '/data')).toBe('old data');
   expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
   expect(world.readMount('shop-web-1', '/cache')).toBe(cache);
-  expect(world.data.get('shop_cache')).toBe('cache');
+  expect(world.data.get(cache === '' ? 'shop_cache_before_g1' : 'shop_cache')).toBe('cache');
   expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
   expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
-  expect(world.data.get('shop_data')).toBe('new data');
+  expect(world.data.get('shop_data_before_g1')).toBe('new data');
 }
 function expectUnchanged(world: RestoreWorld): void {
   expect(world.readMount('shop-web-1', '/data')).toBe('new data');
@@ -385,7 +386,7 @@ describe('a restore in place', () => {
     expect(world.sim.deps.store.runs({ stack: 'shop', limit: 1 })[0]?.operation).toBe('restore');
     expect(world.safety).toEqual(['shop']);
     expect(world.sim.deps.state.volume.retained.list().map((retained) => retained.name)).toEqual(
-      ['shop_data', join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf')].sort(),
+      ['shop_data_before_g1', join(world.sim.dir, 'stacks/shop/retained/generation-1/stacks/shop/conf')].sort(),
     );
     expect(world.sim.deps.state.request.restores.get('r1')).toMatchObject({ phase: 'done', vaultBefore: null });
     // The hold lasts until the stack's declaration changes.
@@ -410,7 +411,7 @@ describe('a restore in place', () => {
     const applied = world.sim.deps.store.applied('shop')!;
     const subject = await world.sim.run(loadDeployedSubject(world.ctx, applied, never));
     expect(subject.resolved.desired.digest).toBe(applied.desired.digest);
-    expect(subject.resolved.desired.volumes.map((volume) => volume.name)).toEqual(['shop_cache', 'shop_data_g1']);
+    expect(subject.resolved.desired.volumes.map((volume) => volume.name)).toEqual(['shop_cache', 'shop_data']);
   });
 
   it('follows git on request and can be repeated', async () => {
@@ -420,24 +421,25 @@ describe('a restore in place', () => {
     expectRestored(world);
     expect(world.safety).toEqual([]);
     expect(world.sim.deps.store.holds('shop')).toEqual([]);
-    world.data.set('shop_data_g1', 'written since');
+    world.data.set('shop_data', 'written since');
     const again = await planned(world, { archive });
     expect(again.lines.join('\n')).not.toMatch(/git differs: .*(?:generation|tree)/);
     await run(world, again, 'r2');
     expect(world.readMount('shop-web-1', '/data')).toBe('old data');
-    expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_g1', 'shop_data_g2']);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data', 'shop_data_before_g1', 'shop_data_before_g2']);
     const pins = () => [...world.sim.deps.store.values('archive-pin/').values()];
     expect(pins()).toContain('safety archive of the restore r2');
     // After the grace period, only the volumes in use remain.
     await world.sim.clock.advance(8 * 24 * 60 * 60_000);
     await world.sim.run(removeExpiredData(world.ctx, never));
-    expect(volumes(world)).toEqual(['shop_cache', 'shop_data_g2']);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
     expect(world.sim.deps.state.volume.retained.list()).toEqual([]);
     expect(pins()).toEqual(['the stack shop is restored from it']);
   });
 
-  it('never touches the live folder when a folder-only archive is restored twice', async () => {
+  it('never stages into a generation folder that is live', async () => {
     const world = new RestoreWorld();
+    world.mover.method = 'none';
     worlds.push(world);
     const text = 'services:\n  web:\n    image: windlass-test/busybox:1\n    volumes: [./conf:/conf]\n';
     world.sim.source.push({ 'stacks/shop/compose.yaml': text });
@@ -515,6 +517,7 @@ describe('a restore in place', () => {
 
   it('never removes live data, even if it is listed as expired', async () => {
     const { world, archive } = await deployShop();
+    world.mover.method = 'none';
     await run(world, await planned(world, { archive }));
     const { store, state } = world.sim.deps;
     const listed = { stack: 'shop', restore: 'r0', sinceMs: 0, untilMs: 1 } as const;
@@ -649,9 +652,10 @@ it('restores a stopped stack with a missing volume and folder, after archiving t
   ]);
 });
 
-describe('a restored stack whose state was lost', () => {
+describe('a stack on generation names whose state was lost', () => {
   async function restored(): Promise<{ world: RestoreWorld; archive: string }> {
     const { world, archive } = await deployShop();
+    world.mover.method = 'none';
     await run(world, await planned(world, { archive }));
     await world.sim.apply();
     world.data.set('shop_data_g1', 'written since');
@@ -683,6 +687,7 @@ describe('a restored stack whose state was lost', () => {
     await world.sim.apply();
     world.data.set('shop_data_g2', 'newest');
     world.sim.world.remove('shop-web-1');
+    rmSync(join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf'), { recursive: true });
     loseState(world);
     // Without a container nothing names the restored folder, and the stack must not start on an empty one.
     expect(await world.sim.evaluate()).toMatchObject([{ kind: 'refused', fault: { code: 'DATA_LEFT_BEHIND' } }]);
@@ -693,6 +698,7 @@ describe('a restored stack whose state was lost', () => {
 
   it('is not overwritten by the next restore', async () => {
     const { world } = await deployShop();
+    world.mover.method = 'none';
     const archive = await world.archive('shop', { volumes: {}, folders: { 'stacks/shop/conf': 'old conf' } });
     await run(world, await planned(world, { archive }));
     loseState(world);
@@ -883,7 +889,7 @@ describe('a restore with two boots', () => {
     const ups = world.sim.world.calls.filter((call) => call.method === 'up').map((call) => call.target.split(':')[0]);
     expect(ups[0]).toContain('shop-boot1');
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
-    expect(volumes(world)).toEqual(['shop_cache', 'shop_cache_g1', 'shop_data', 'shop_data_g1']);
+    expect(volumes(world)).toEqual(['shop_cache', 'shop_cache_before_g1', 'shop_data', 'shop_data_before_g1']);
     expect(world.sim.deps.store.applied('shop-boot1')).toBeNull();
     expect(hooks(world)).toEqual(['pre_restore', 'post_restore', 'post_deployed']);
   });
