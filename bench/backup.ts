@@ -1,7 +1,9 @@
 // Measures the time and memory of a backup, an unchanged backup and a restore, against `docker run … tar | zstd`.
 // The volume has 1 GiB unless WINDLASS_BENCH_BACKUP_MIB is set. The service writes nothing, so both read the same
-// bytes.
+// bytes. A second benchmark measures the downtime of a service that does write.
 import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { closeSync, constants, mkdirSync, openSync, writeFileSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ArchiveCatalog } from '../src/operations/archive/catalog.ts';
 import { backup } from '../src/operations/backup/backup.ts';
@@ -16,6 +18,8 @@ import { median, type Row, round } from './rig.ts';
 const RUNS = 3;
 const PEER = 'docker run --log-driver none … tar | zstd -3';
 const PEER_RESTORE = 'zstd -d | docker run -i … tar -x';
+/** With a log driver the engine would also log the whole stream, which is five times slower. */
+const DOCKER_RUN = 'docker run --rm --log-driver none --network none';
 const MIB = 1024 * 1024;
 const IMAGE = 'windlass-test/busybox:1';
 
@@ -33,14 +37,9 @@ const buildFillScript = (files: number): string =>
      yes "line $i of a file that repeats itself" | head -c 4194304 >/data/text-$i
      i=$((i + 1)); done`;
 
-export async function benchBackup(): Promise<readonly Row[]> {
-  const mib = readSizeMib();
-  const fleet = new BenchFleet(1);
-  const name = fleet.names[0]!;
-  const volume = `${name}_data`;
-  try {
-    const commit = fleet.commit({
-      [`stacks/${name}/compose.yaml`]: `services:
+async function deployService(fleet: BenchFleet, name: string): Promise<OperationContext> {
+  const commit = fleet.commit({
+    [`stacks/${name}/compose.yaml`]: `services:
   web:
     image: ${IMAGE}
     command: sleep 2147483647
@@ -50,35 +49,45 @@ export async function benchBackup(): Promise<readonly Row[]> {
     volumes: ["data:/data"]
 volumes: { data: {} }
 `,
-    });
-    const deps = await fleet.open(0);
-    const ctx = new OperationContext(deps);
-    await deps.source.fetch();
-    const snapshot = await ctx.reader.read(commit);
-    const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
-      (stack): stack is EvaluatedStack => stack.kind === 'evaluated',
-    );
-    const { failures } = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
-    if (failures.size > 0) throw [...failures.values()][0];
+  });
+  const deps = await fleet.open(0);
+  const ctx = new OperationContext(deps);
+  await deps.source.fetch();
+  const snapshot = await ctx.reader.read(commit);
+  const stacks = (await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name]))).filter(
+    (stack): stack is EvaluatedStack => stack.kind === 'evaluated',
+  );
+  const { failures } = await deploy({ ctx, stacks, layers: [[name]], trigger: 'bench' });
+  if (failures.size > 0) throw [...failures.values()][0];
+  return ctx;
+}
+
+const timeShell = (line: string): number => {
+  const startedAt = performance.now();
+  const { status, stderr } = spawnSync('bash', ['-o', 'pipefail', '-c', line], { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`the peer failed: ${stderr}`);
+  return performance.now() - startedAt;
+};
+
+export async function benchBackup(): Promise<readonly Row[]> {
+  const mib = readSizeMib();
+  const fleet = new BenchFleet(1);
+  const name = fleet.names[0]!;
+  const volume = `${name}_data`;
+  try {
+    const ctx = await deployService(fleet, name);
+    const { deps } = ctx;
     docker('exec', `${name}-web-1`, 'sh', '-c', buildFillScript(mib / 4));
 
-    const timeShell = (line: string): number => {
-      const startedAt = performance.now();
-      const { status, stderr } = spawnSync('bash', ['-o', 'pipefail', '-c', line], { encoding: 'utf8' });
-      if (status !== 0) throw new Error(`the peer failed: ${stderr}`);
-      return performance.now() - startedAt;
-    };
     const packed = `${fleet.dir}/peer.tar.zst`;
-    // With a log driver the engine would also log the whole stream, which is five times slower.
-    const dockerRun = `docker run --rm --log-driver none --network none`;
     const timePeerBackup = (): number =>
       timeShell(
-        `${dockerRun} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
+        `${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
       );
     const timePeerRestore = (run: number): number => {
       const target = `${name}_peer${run}`;
       const elapsedMs = timeShell(
-        `zstd -dcq ${packed} | ${dockerRun} -i -v ${target}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
+        `zstd -dcq ${packed} | ${DOCKER_RUN} -i -v ${target}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
       );
       docker('volume', 'rm', target);
       return elapsedMs;
@@ -176,4 +185,108 @@ volumes: { data: {} }
     const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
     for (const retained of volumes.split('\n').filter(Boolean)) docker('volume', 'rm', '-f', retained);
   }
+}
+
+const PAGE_BYTES = 16 * 1024;
+
+interface Layout {
+  readonly name: string;
+  readonly description: string;
+  /** Writes the data, and returns a function that rewrites the page with the given number. */
+  fill(root: string, pages: number): (page: number) => void;
+}
+
+/** Half of each page is random, so the data compresses to about half its size. */
+const createPage = (): Buffer => Buffer.concat([randomBytes(PAGE_BYTES / 2), Buffer.alloc(PAGE_BYTES / 2, 'text ')]);
+
+const LAYOUTS: readonly Layout[] = [
+  {
+    name: 'one-file',
+    description: 'one file of 16 KiB pages',
+    fill(root, pages) {
+      const writePage = (page: number): void => {
+        const file = openSync(`${root}/database`, constants.O_WRONLY | constants.O_CREAT);
+        writeSync(file, createPage(), 0, PAGE_BYTES, page * PAGE_BYTES);
+        closeSync(file);
+      };
+      for (let page = 0; page < pages; page++) writePage(page);
+      return writePage;
+    },
+  },
+  {
+    name: 'many-files',
+    description: 'files of 64 KiB, 256 to a folder',
+    fill(root, pages) {
+      const writeFile = (page: number): void => {
+        const folder = `${root}/${page >> 10}`;
+        mkdirSync(folder, { recursive: true });
+        writeFileSync(`${folder}/${page >> 2}`, Buffer.concat(Array.from({ length: 4 }, createPage)));
+      };
+      for (let page = 0; page < pages; page += 4) writeFile(page);
+      // Every fourth call rewrites a file of four pages.
+      let calls = 0;
+      return (page) => void (calls++ % 4 === 0 && writeFile(page));
+    },
+  },
+];
+
+/**
+ * The downtime runs from the container's exit to its next start, as the engine records them. 1 % of the data changes
+ * right before the stop, which is after the advance copy, so that none of the changes is part of that copy.
+ */
+async function measureDowntime(layout: Layout, mib: number): Promise<Row> {
+  const fleet = new BenchFleet(1);
+  const name = fleet.names[0]!;
+  const [container, volume] = [`${name}-web-1`, `${name}_data`];
+  try {
+    const { deps } = await deployService(fleet, name);
+    const pages = (mib * MIB) / PAGE_BYTES;
+    const writePage = layout.fill(docker('volume', 'inspect', '-f', '{{.Mountpoint}}', volume), pages);
+    const change = (): void => {
+      for (let page = 0; page < pages; page += 100) writePage(page);
+    };
+    const readDowntimeMs = (): number => {
+      const times = docker('inspect', '-f', '{{.State.FinishedAt}} {{.State.StartedAt}}', container).split(' ');
+      return Date.parse(times[1]!) - Date.parse(times[0]!);
+    };
+    const stop: typeof deps.engine.stop = (id, signal) => {
+      change();
+      return deps.engine.stop(id, signal);
+    };
+    const ctx = new OperationContext({ ...deps, engine: { ...deps.engine, stop } });
+    const packed = `${fleet.dir}/peer.tar.zst`;
+    const [ours, peers, totals]: [number[], number[], number[]] = [[], [], []];
+    for (let run = 0; run < RUNS; run++) {
+      change();
+      timeShell(
+        `docker stop ${container} && ${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && docker start ${container}`,
+      );
+      peers.push(readDowntimeMs());
+      const startedAt = performance.now();
+      const { archive } = await backup(ctx, name, { signal: new AbortController().signal });
+      totals.push(performance.now() - startedAt);
+      ours.push(readDowntimeMs());
+      await deps.archives!.store.remove(archive);
+      await deps.archives!.store.collect();
+    }
+    return {
+      bench: `backup-downtime-${layout.name}`,
+      stacks: 1,
+      oursMs: median(ours),
+      peer: `docker stop; ${PEER}; docker start`,
+      peerMs: median(peers),
+      ratio: round(median(peers) / median(ours)),
+      budgetMs: round(median(peers) / 4),
+      note: `${mib} MiB in ${layout.description}, 1 % changed; the whole backup takes ${Math.round(median(totals))} ms; median of ${RUNS}`,
+    };
+  } finally {
+    await fleet.dispose();
+    docker('volume', 'rm', '-f', volume);
+  }
+}
+
+export async function benchBackupDowntime(): Promise<readonly Row[]> {
+  const rows: Row[] = [];
+  for (const layout of LAYOUTS) rows.push(await measureDowntime(layout, readSizeMib()));
+  return rows;
 }

@@ -2,7 +2,7 @@
 //   npm run bench -- [--only NAME] [--stacks N] [--json]
 // Up to 200 stacks run on the real engine. Larger fleets use the simulator, which the row's note states.
 import { parseArgs } from 'node:util';
-import { benchBackup } from './backup.ts';
+import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchHeal } from './heal.ts';
 import { benchMemory, type MemoryRow } from './memory.ts';
@@ -49,6 +49,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossR
   rollout: () => benchRollout(),
   memory: () => benchMemory(stacks ?? 1_000),
   backup: () => benchBackup(),
+  'backup-downtime': () => benchBackupDowntime(),
 };
 
 const names = values.only === undefined ? Object.keys(BENCHMARKS) : [values.only];

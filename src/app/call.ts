@@ -1,4 +1,5 @@
 // What a caller passes to a service method besides its input, and the shapes that it gets back.
+import type { TransferProgress } from '../core/transfer.ts';
 import type { Observer } from '../engine/observer.ts';
 
 export interface Call {
@@ -10,6 +11,8 @@ export interface Call {
   readonly trigger: string;
   /** Receives progress messages, with secrets redacted. */
   readonly note: (line: string) => void;
+  /** Receives frequent progress of a backup or restore, and null at its end. Without it, `note` gets occasional lines. */
+  readonly onTransfer?: (progress: TransferProgress | null) => void;
   /** Receives the steps of a deploy. */
   readonly progress?: Observer;
 }

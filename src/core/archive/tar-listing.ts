@@ -50,9 +50,18 @@ export interface TarSummary {
   readonly fingerprint: { readonly exact: string; readonly portable: string } | null;
 }
 
+/** Where an entry's content is in the stream. */
+export interface TarLayout {
+  readonly contentOffset: number;
+  /** The length of the content, without its padding. */
+  readonly storedBytes: number;
+  /** The offsets and lengths of the stored parts of a sparse file, or null if the file is stored whole. */
+  readonly extents: readonly (readonly [number, number])[] | null;
+}
+
 export interface TarListingOptions {
   /** Runs before any of the entry's content is passed on, so that it can reject the entry by throwing. */
-  readonly onEntry?: (entry: TarEntry) => void;
+  readonly onEntry?: (entry: TarEntry, layout: TarLayout) => void;
   readonly fingerprint?: boolean;
 }
 const MAX_EXTENDED_BYTES = 64 * 1024 * 1024;
@@ -86,6 +95,8 @@ export class TarListing {
   readonly #portable: Hash | null;
   readonly #header = Buffer.alloc(BLOCK_BYTES);
   #headerFilled = 0;
+  /** The position in the stream up to which headers have been read, including the bodies that they announce. */
+  #offset = 0;
   #state: 'header' | 'body' | 'extended' | 'padding' | 'end' = 'header';
   #bodyLeft = 0;
   #paddingLeft = 0;
@@ -161,6 +172,7 @@ export class TarListing {
 
   #readHeaderBlock(): void {
     const header = this.#header;
+    this.#offset += BLOCK_BYTES;
     if (header.equals(ZERO_BLOCK)) {
       if (this.#pax !== null || this.#longName !== null || this.#longLink !== null) {
         throw corruptTarFault('an extended tar header is not followed by an entry', 'TAR_HEADER');
@@ -188,6 +200,7 @@ export class TarListing {
   #beginBody(state: 'body' | 'extended', size: number): void {
     this.#bodyLeft = size;
     this.#paddingLeft = (BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES;
+    this.#offset += size + this.#paddingLeft;
     this.#state = state;
     if (size === 0) this.#endBody();
   }
@@ -264,7 +277,7 @@ export class TarListing {
     this.#sparse = null;
     this.#longName = null;
     this.#longLink = null;
-    this.#options.onEntry?.(entry);
+    this.#options.onEntry?.(entry, { contentOffset: this.#offset, storedBytes: stored, extents: sparse });
     this.#current = entry;
     this.#content = this.#exact !== null && type === 'file' ? new ContentDigest(entry.size, sparse) : null;
     this.#beginBody('body', stored);

@@ -8,6 +8,7 @@ import { formatAge } from '../../../core/status/format-condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type Flag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { withTransferLine } from '../../transfer-line.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
 
@@ -33,8 +34,8 @@ export const backup: Command = {
     const app = await openApp();
     const result =
       group === undefined
-        ? await app.backups.create({ stack: stack ?? '' }, call)
-        : await app.backups.createGroup({ group }, call);
+        ? await app.backups.create({ stack: stack ?? '' }, withTransferLine(io, call))
+        : await app.backups.createGroup({ group }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.archive);
     return EXIT.done;
@@ -186,7 +187,7 @@ export const drill: Command = {
   drains: true,
   async run({ io, json, args, openApp, call }) {
     const app = await openApp();
-    const result = await app.backups.drill({ stack: args[0] ?? '' }, call);
+    const result = await app.backups.drill({ stack: args[0] ?? '' }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(`${result.archive}: verified in ${formatElapsed(result.durationMs)}: ${result.message}`);
     return EXIT.done;

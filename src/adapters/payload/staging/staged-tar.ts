@@ -1,0 +1,226 @@
+// Copies a folder as a tar while its services run, and replaces the entries that changed once they have stopped. GNU tar
+// writes every header, so the result is the same stream that it would have written from the stopped folder.
+import { constants, lstatSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { decodeName } from '../../../core/archive/tar-header.ts';
+import { type TarLayout, TarListing } from '../../../core/archive/tar-listing.ts';
+import { Fault } from '../../../core/fault.ts';
+import { cleanEnvironment, type Programs } from '../../process/run.ts';
+import { buildTarCreateArguments, readTar, TAR_ENVIRONMENT } from '../tar-command.ts';
+import { patchFile, type Range } from './patch-file.ts';
+import { getVersion, type Scan, type ScannedEntry, scanTree, toHostPath } from './scan-tree.ts';
+import { padToBlock, type Spool, type SpooledEntry } from './spool.ts';
+
+/**
+ * A write within the timestamp tick of the previous one leaves the ctime as it is, and a write that has set the ctime
+ * may still be copying its data. Ticks last up to a second.
+ */
+const QUIET_MS = 1_100;
+const SYNC_TIMEOUT_MS = 10 * 60_000;
+/** Comparing a smaller file would save less time than the tar process for its header takes. */
+const MIN_PATCHED_BYTES = 8 * 1024 * 1024;
+const READ_BYTES = 1024 * 1024;
+/** Tar ends with two empty blocks, and pads its output to a multiple of this size. */
+const RECORD_BYTES = 10_240;
+
+export interface StagedTarOptions {
+  readonly programs: Programs;
+  readonly root: string;
+  readonly exclude: readonly string[];
+  readonly displayName: string;
+  readonly stallMs: number;
+  readonly onStall?: ((message: string) => void) | undefined;
+}
+
+const toKey = (name: string): string => (/^[ -~]*$/.test(name) ? name : decodeName(Buffer.from(name, 'latin1')));
+
+/** Whether the header describes the scanned file, and not another one that had its name for a moment. */
+function describes(spooled: SpooledEntry | undefined, { isFile, size, mtimeNs }: ScannedEntry): boolean {
+  if (!spooled || (spooled.type === 'file' && (!isFile || spooled.size !== size))) return false;
+  const [seconds = '', fraction = ''] = spooled.mtime.split('.');
+  return BigInt(seconds + fraction.padEnd(9, '0')) === mtimeNs;
+}
+
+export class StagedTar {
+  /** What tar cannot archive, such as sockets. It is complete after `update`. */
+  readonly notCaptured: string[] = [];
+  readonly #options: StagedTarOptions;
+  readonly #spool: Spool;
+  readonly #before: Scan;
+  #copied = new Map<string, SpooledEntry>();
+  /** The parts of the final tar, in order. A number stands for that many zero bytes. */
+  #parts: readonly (Range | number)[] | null = null;
+
+  /** `before` must be scanned before `copy` is called. The caller closes the spool. */
+  constructor(spool: Spool, before: Scan, options: StagedTarOptions) {
+    this.#spool = spool;
+    this.#before = before;
+    this.#options = options;
+  }
+
+  /** Every write is either part of this copy, or gives its file a ctime that differs from the earlier scan. */
+  async copy(signal: AbortSignal, onBytes?: (bytes: number) => void): Promise<void> {
+    const { programs, root } = this.#options;
+    await sleep(Math.max(0, Math.min(QUIET_MS, this.#before.newestChangeMs + QUIET_MS - Date.now())), null, { signal });
+    // A write through mmap sets the ctime only if its page is clean, so write all dirty pages back.
+    const args = ['--file-system', root];
+    const env = cleanEnvironment(TAR_ENVIRONMENT);
+    const synced = await programs.run({ program: 'sync', args, cwd: '/', env, signal, deadlineMs: SYNC_TIMEOUT_MS });
+    if (synced.exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `cannot sync its file system: ${synced.stderr}`);
+    this.#copied = await this.#spool.appendTar(this.#runTar(null, signal), onBytes);
+  }
+
+  /** Reads what changed since the first scan. Throws PAYLOAD_CHANGED if something still writes to it. */
+  async update(signal: AbortSignal): Promise<void> {
+    const { root, exclude } = this.#options;
+    const { entries } = await scanTree(root, exclude, signal);
+    const changed = this.#listChanged(entries);
+    const patched = new Map<string, readonly (Range | number)[]>();
+    for (const entry of changed) {
+      const previous = this.#copied.get(toKey(entry.name));
+      if (entry.isFile && entry.linkGroup === null && previous?.type === 'file')
+        if (Math.min(entry.size, previous.size) >= MIN_PATCHED_BYTES)
+          patched.set(entry.name, await this.#patch(entry, previous, signal));
+    }
+    const names = [...changed].map(({ name }) => name).filter((name) => !patched.has(name));
+    const recopied =
+      names.length === 0 ? new Map<string, SpooledEntry>() : await this.#spool.appendTar(this.#runTar(names, signal));
+    assertUnchanged(root, entries, changed);
+    const parts: (Range | number)[] = [];
+    for (const entry of entries.values()) {
+      const key = toKey(entry.name);
+      // Tar omits a changed entry without an error only if it is a socket or is excluded.
+      const spooled = (changed.has(entry) ? recopied : this.#copied).get(key);
+      recopied.delete(key);
+      for (const part of patched.get(entry.name) ?? (spooled ? [[spooled.start, spooled.end] as const] : [])) {
+        const last = parts.at(-1);
+        if (typeof part === 'object' && typeof last === 'object' && last[1] === part[0])
+          parts[parts.length - 1] = [last[0], part[1]];
+        else parts.push(part);
+      }
+    }
+    if (recopied.size > 0) throw new Fault('PAYLOAD_FAILED', 'tar listed a file under an unexpected name');
+    const sizeBytes = sumParts(parts);
+    this.#parts = [...parts, Math.ceil((sizeBytes + 1024) / RECORD_BYTES) * RECORD_BYTES - sizeBytes];
+    this.#copied.clear();
+  }
+
+  get sizeBytes(): number {
+    return this.#parts ? sumParts(this.#parts) : this.#before.tarBytes;
+  }
+
+  async *read(signal: AbortSignal): AsyncGenerator<Buffer> {
+    if (!this.#parts) throw new Error('a staged tar was read before it was updated');
+    for (const part of this.#parts) {
+      if (typeof part === 'number') yield Buffer.alloc(part);
+      else
+        for (let position = part[0]; position < part[1]; position += READ_BYTES) {
+          signal.throwIfAborted();
+          const buffer = Buffer.allocUnsafe(Math.min(READ_BYTES, part[1] - position));
+          await this.#spool.read(buffer, position);
+          yield buffer;
+        }
+    }
+  }
+
+  /** Returns the entries whose copy cannot be used, in the order of the scan. */
+  #listChanged(entries: Scan['entries']): ReadonlySet<ScannedEntry> {
+    // Tar stores the content of hard links under the first name, so they are reused or read again together.
+    const firstLinks = new Map<bigint, string>();
+    const changedGroups = new Set<bigint | null>();
+    const changed = new Set<ScannedEntry>();
+    for (const entry of entries.values()) {
+      const { name, linkGroup, version } = entry;
+      const key = toKey(name);
+      const copied = this.#copied.get(key);
+      const firstLink = linkGroup === null ? undefined : firstLinks.get(linkGroup);
+      if (linkGroup !== null && firstLink === undefined) firstLinks.set(linkGroup, key);
+      const copiedLink = copied?.type === 'hardlink' ? copied.linkTarget : undefined;
+      if (this.#before.entries.get(name)?.version === version && describes(copied, entry) && copiedLink === firstLink)
+        continue;
+      changed.add(entry);
+      if (linkGroup !== null) changedGroups.add(linkGroup);
+    }
+    return new Set(entries.values().filter((entry) => changed.has(entry) || changedGroups.has(entry.linkGroup)));
+  }
+
+  async #patch(entry: ScannedEntry, previous: SpooledEntry, signal: AbortSignal): Promise<readonly (Range | number)[]> {
+    const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+    const file = await open(toHostPath(this.#options.root, entry.name), flags);
+    try {
+      if (getVersion(await file.stat({ bigint: true })) !== entry.version) throw createChangedFault(entry.name);
+      const { header, layout } = await this.#readHeader(entry.name, signal);
+      const start = await this.#spool.append([header]);
+      const content = await patchFile(this.#spool, file, previous, layout.extents ?? [[0, layout.storedBytes]], signal);
+      return [[start, start + header.length], ...content, padToBlock(layout.storedBytes) - layout.storedBytes];
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Stops tar as soon as it has written the headers of the file, which include its attributes and holes. */
+  async #readHeader(name: string, signal: AbortSignal): Promise<{ header: Buffer; layout: TarLayout }> {
+    const layouts: TarLayout[] = [];
+    const listing = new TarListing({ onEntry: (_, layout) => void layouts.push(layout) });
+    const chunks: Buffer[] = [];
+    const child = await this.#spawnTar([name], signal);
+    child.stdin.end();
+    // Closing the pipe ends tar sooner than a signal that is followed by a wait.
+    for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      listing.write(chunk);
+      if (layouts.length > 0) break;
+    }
+    await child.exited;
+    const [layout] = layouts;
+    if (!layout || /^tar: \.\//m.test(child.stderr()))
+      throw new Fault('PAYLOAD_FAILED', `cannot read the metadata of ${toKey(name)}: ${child.stderr()}`);
+    return { header: Buffer.concat(chunks).subarray(0, layout.contentOffset), layout };
+  }
+
+  /** Archives the whole folder while it may change, or else exactly the named entries. */
+  async *#runTar(names: readonly string[] | null, signal: AbortSignal): AsyncGenerator<Buffer> {
+    const { displayName, stallMs, onStall } = this.#options;
+    yield* readTar(await this.#spawnTar(names, signal), {
+      signal,
+      displayName,
+      stallMs,
+      onStall,
+      allowChanging: names === null,
+      onNotCaptured: (message) => void (names && this.notCaptured.push(message)),
+    });
+  }
+
+  async #spawnTar(names: readonly string[] | null, signal: AbortSignal) {
+    const { programs, root, exclude } = this.#options;
+    const whole = buildTarCreateArguments(root, exclude);
+    const listed = [...whole.slice(0, -1), '--no-recursion', '--null', '--no-unquote', '--files-from=-'];
+    const env = cleanEnvironment(TAR_ENVIRONMENT);
+    const args = names ? listed : whole;
+    const child = await programs.spawnStream({ program: 'tar', args, cwd: '/', env, signal });
+    if (names) child.stdin.write(Buffer.from(`${names.join('\0')}\0`, 'latin1'));
+    return child;
+  }
+}
+
+const sumParts = (parts: readonly (Range | number)[]): number =>
+  parts.reduce<number>((sum, part) => sum + (typeof part === 'number' ? part : part[1] - part[0]), 0);
+
+const createChangedFault = (name: string): Fault =>
+  new Fault('PAYLOAD_CHANGED', `${toKey(name)} changed although the services are quiesced`);
+
+/** Includes the parent directories, because replacing one with a symlink would redirect a read by path. */
+function assertUnchanged(root: string, entries: Scan['entries'], changed: ReadonlySet<ScannedEntry>): void {
+  const checked = new Set<string>();
+  for (const entry of changed)
+    for (
+      let name = entry.name;
+      name !== '' && !checked.has(name);
+      name = name.slice(0, Math.max(0, name.lastIndexOf('/')))
+    ) {
+      checked.add(name);
+      const version = getVersion(lstatSync(toHostPath(root, name), { bigint: true }));
+      if (version !== entries.get(name)?.version) throw createChangedFault(name);
+    }
+}
