@@ -51,12 +51,34 @@ export interface ReadPayloadOptions {
   readonly plain?: boolean;
   /** Accepts files that change during the read. By default they cause PAYLOAD_CHANGED. */
   readonly allowChanging?: boolean;
+  /** With `allowChanging`, receives each file that was seen to change or vanish. */
+  readonly onChanged?: (path: string) => void;
+  /** Receives the number of uncompressed bytes read so far. */
+  readonly onProgress?: (doneBytes: number) => void;
   /** Receives progress warnings while no data arrives, before the read fails with PAYLOAD_STALLED. */
   readonly onStall?: (message: string) => void;
 }
 
+export interface StagePayloadOptions extends Pick<ReadPayloadOptions, 'signal' | 'exclude' | 'onStall'> {
+  readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
+}
+
+/** A private copy of data that is still in use. It does not outlive this process. */
+export interface StagedPayload {
+  /** Makes the copy equal to the data, which nothing may write meanwhile. After a failure the copy is useless. */
+  update(signal: AbortSignal): Promise<void>;
+  /** The size of the uncompressed tar. It is an estimate until `update` has returned. */
+  readonly sizeBytes: number;
+  /** Returns what `Payloads.read` would have returned at the time of `update`. */
+  read(options: ReadPayloadOptions): PayloadReading;
+  /** Frees the disk space. It is idempotent. */
+  discard(): Promise<void>;
+}
+
 export interface WritePayloadOptions {
   readonly signal: AbortSignal;
+  /** Receives the uncompressed bytes done so far in each of the three passes over the data. */
+  readonly onProgress?: (pass: 'checking' | 'writing' | 'verifying', doneBytes: number) => void;
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
     Partial<Pick<PayloadRecord, 'format'>>;
@@ -100,6 +122,13 @@ export interface Disk {
 export interface Payloads extends DataMover {
   /** Faults: PAYLOAD_MISSING, PAYLOAD_FAILED, PAYLOAD_CHANGED, PAYLOAD_STALLED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*. */
   read(source: PayloadSource, options: ReadPayloadOptions): PayloadReading;
+  /**
+   * Copies data while services write to it. Returns null if it is small or not on the host path, and throws if a copy is
+   * not possible, for example PAYLOAD_NO_SPACE.
+   */
+  stage?(source: PayloadSource, options: StagePayloadOptions): Promise<StagedPayload | null>;
+  /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
+  measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
   /**
    * Validates the blob, creates the target, extracts into it and verifies the result. `open` is called twice and must
    * restart the stream each time. A failure removes the target.

@@ -13,6 +13,8 @@ import type {
   PayloadTarget,
   PayloadWritten,
   ReadPayloadOptions,
+  StagedPayload,
+  StagePayloadOptions,
   WritePayloadOptions,
 } from '../../ports/payloads.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
@@ -22,12 +24,18 @@ import { openDataMover } from './data-mover.ts';
 import { inspectDisk } from './disk-space.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
+import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
 import { openEngineApiTransport } from './transports/engine-api.ts';
 import { openHelperContainerTransport } from './transports/helper-container.ts';
 import { findEngineDataRoot, openHostPathTransport } from './transports/host-path.ts';
-import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './transports/transport.ts';
+import {
+  describePayloadLocation,
+  getPayloadHostPath,
+  type PayloadLocation,
+  type PayloadTransport,
+} from './transports/transport.ts';
 import { openVolumes } from './volumes.ts';
 import { compressZstd } from './zstd-stream.ts';
 
@@ -59,6 +67,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const limits = { deadlineMs: options.callMs ?? DEFAULT_CALL_MS, maxBytes: MAX_RESPONSE_BYTES, maxSockets: 8 };
   const client = openApiClient(host, limits);
   const volumes = openVolumes(client);
+  const stager = new FolderStager(STAGING_LIMITS);
   const { programs, helperImage, owner = '' } = options;
   const env = buildDockerEnvironment(environment, host);
   const { stallMs = STALL_TIMEOUT_MS } = options;
@@ -120,13 +129,12 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return { location: { kind: 'volume', name, mountpoint, isAtMountpoint: liesAtMountpoint }, createdAt };
   }
 
-  async function* readSourceTar(
+  async function locateSource(
     source: PayloadSource,
-    { signal, exclude = [], allowChanging = false, onStall }: ReadPayloadOptions,
-    state: { transport: PayloadTransport | null; readonly notCaptured: string[] },
-  ): AsyncGenerator<Buffer> {
-    const isVolume = source.kind === 'volume';
-    const { location, createdAt } = isVolume
+    signal: AbortSignal,
+    onStall?: (message: string) => void,
+  ): Promise<{ location: PayloadLocation; createdAt: string }> {
+    return source.kind === 'volume'
       ? await locateVolume(source.name, signal)
       : {
           location: await withFolderTimeout(
@@ -136,17 +144,68 @@ export function openPayloads(options: PayloadsOptions): Payloads {
           ),
           createdAt: '',
         };
+  }
+
+  async function* readSourceTar(
+    source: PayloadSource,
+    { signal, exclude = [], allowChanging = false, onChanged, onStall }: ReadPayloadOptions,
+    state: { transport: PayloadTransport | null; readonly notCaptured: string[] },
+  ): AsyncGenerator<Buffer> {
+    const { location, createdAt } = await locateSource(source, signal, onStall);
     const transport = await selectTransport(location, exclude.length > 0, signal, onStall);
     state.transport = transport;
     const onNotCaptured = (message: string): void => void state.notCaptured.push(message);
-    yield* transport.read(location, { signal, exclude, allowChanging, onNotCaptured, onStall });
+    yield* transport.read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall });
     // Docker creates a missing volume when a container mounts it, so the data may have come from a new, empty volume.
-    if (isVolume && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
+    if (source.kind === 'volume' && (await volumes.find(source.name, signal))?.createdAt !== createdAt) {
       throw new Fault('PAYLOAD_MISSING', `${describePayloadLocation(location)} was removed while it was being read`);
     }
   }
 
-  function read(source: PayloadSource, readOptions: ReadPayloadOptions): PayloadReading {
+  /** Returns the folder that the host's tar would read, or null if the source is a file or needs another transport. */
+  async function findHostFolder(source: PayloadSource, { signal, exclude = [], onStall }: StagePayloadOptions) {
+    if (source.kind === 'file') return null;
+    const { location } = await locateSource(source, signal, onStall);
+    const { kind } = await selectTransport(location, exclude.length > 0, signal, onStall);
+    if (kind !== 'host-path') return null;
+    return {
+      programs,
+      root: getPayloadHostPath(location),
+      exclude,
+      displayName: describePayloadLocation(location),
+      stallMs,
+      onStall,
+    };
+  }
+
+  async function stage(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<StagedPayload | null> {
+    const { signal, onProgress } = stageOptions;
+    // The caller's own read reports data that is missing or inaccessible.
+    const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
+    const staged = folder && (await withFaults(stager.stage(folder, signal, onProgress), signal));
+    if (!staged) return null;
+    const { tar, discard } = staged;
+    return {
+      discard,
+      update: (signal) => withFaults(tar.update(signal), signal),
+      get sizeBytes() {
+        return tar.sizeBytes;
+      },
+      read: (readOptions) =>
+        read(source, readOptions, (_, { signal }, state) => {
+          state.transport = transportsByKind['host-path'];
+          state.notCaptured.push(...tar.notCaptured);
+          return tar.read(signal);
+        }),
+    };
+  }
+
+  async function measure(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<number | null> {
+    const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
+    return folder && (await measureFolder(folder, stageOptions.signal).catch(ignoreUnlessStalled));
+  }
+
+  function read(source: PayloadSource, readOptions: ReadPayloadOptions, openTar = readSourceTar): PayloadReading {
     const { signal } = readOptions;
     const { promise: done, resolve, reject } = Promise.withResolvers<PayloadFacts>();
     // The stream throws the same error, so the caller need not handle this rejection.
@@ -157,7 +216,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
         if (signal.aborted) throw toAbortFault(signal);
         const state = { transport: null as PayloadTransport | null, notCaptured: [] as string[] };
         const meter = new TarMeter({ onEntry: (entry) => assertRestorable(entry, source) });
-        const tar = meter.through(readSourceTar(source, readOptions, state));
+        const tar = meter.through(openTar(source, readOptions, state), readOptions.onProgress);
         yield* readOptions.plain ? tar : compressZstd(tar);
         if (signal.aborted) throw toAbortFault(signal);
         const { summary, ...plain } = meter.end();
@@ -186,10 +245,12 @@ export function openPayloads(options: PayloadsOptions): Payloads {
    */
   async function checkBlob(
     open: () => AsyncIterable<Uint8Array>,
-    { signal, expected }: WritePayloadOptions,
+    { signal, expected, onProgress }: WritePayloadOptions,
   ): Promise<TarSummary> {
     const meter = new TarMeter({ onEntry: createEntryValidator(), fingerprint: true });
-    const checked = meter.through(decodeBlob(untilAborted(open(), signal), expected));
+    const checked = meter.through(decodeBlob(untilAborted(open(), signal), expected), (bytes) =>
+      onProgress?.('checking', bytes),
+    );
     for await (const _ of checked);
     const { summary, plainDigest, plainBytes } = meter.end();
     const mismatch =
@@ -212,11 +273,11 @@ export function openPayloads(options: PayloadsOptions): Payloads {
 
   async function* streamValidatedTar(
     open: () => AsyncIterable<Uint8Array>,
-    { signal, expected }: WritePayloadOptions,
+    { signal, expected, onProgress }: WritePayloadOptions,
   ): AsyncGenerator<Buffer> {
     // Validate each chunk again before tar receives it, because the blob may have changed since the first pass.
     const meter = new TarMeter({ onEntry: createEntryValidator() });
-    yield* meter.through(decodeBlob(untilAborted(open(), signal), expected));
+    yield* meter.through(decodeBlob(untilAborted(open(), signal), expected), (bytes) => onProgress?.('writing', bytes));
     if (meter.end().plainDigest !== expected.plainDigest) {
       throw new Fault('PAYLOAD_CORRUPT', 'the stored payload changed while it was being restored', {
         data: { rule: 'RECORD' },
@@ -224,10 +285,15 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     }
   }
 
-  async function summarizeTarget(transport: PayloadTransport, location: PayloadLocation, signal: AbortSignal) {
+  async function summarizeTarget(
+    transport: PayloadTransport,
+    location: PayloadLocation,
+    signal: AbortSignal,
+    onBytes?: (bytes: number) => void,
+  ) {
     const meter = new TarMeter({ fingerprint: true });
     const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
-    for await (const _ of meter.through(transport.read(location, options)));
+    for await (const _ of meter.through(transport.read(location, options), onBytes));
     return meter.end();
   }
 
@@ -259,7 +325,9 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       const hasTrustedAttributes = summary.holds.trustedAttributes;
       const bytes = streamValidatedTar(open, writeOptions);
       await transport.write(location, bytes, { signal, root: summary.root, hasTrustedAttributes });
-      const restored = await summarizeTarget(transport, location, signal);
+      const restored = await summarizeTarget(transport, location, signal, (bytes) =>
+        writeOptions.onProgress?.('verifying', bytes),
+      );
       const fingerprint = (listing: TarSummary): string => listing.fingerprint?.[transport.fidelity] ?? '';
       const isSameTar = restored.plainDigest === expected.plainDigest;
       if (!isSameTar && fingerprint(restored.summary) !== fingerprint(summary)) {
@@ -322,11 +390,10 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     isRoot,
   });
   /** Converts the system errors of a move to Faults. */
-  const withFaults = <T>(moving: Promise<T>, signal: AbortSignal): Promise<T> =>
-    moving.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
-
   return {
-    read,
+    read: (source, readOptions) => read(source, readOptions),
+    stage,
+    measure,
     write,
     findMoveMethod: (location, signal, volume) => withFaults(mover.findMoveMethod(location, signal, volume), signal),
     findContents: (location, signal) => withFaults(mover.findContents(location, signal), signal),
@@ -380,6 +447,14 @@ function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
   const { code } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   return new Fault(isFull ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED', error.message, { cause: error });
+}
+
+const withFaults = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
+  work.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
+
+function ignoreUnlessStalled(error: unknown): null {
+  if (error instanceof Fault && error.code === 'PAYLOAD_STALLED') throw error;
+  return null;
 }
 
 const lacksPermission = (complaints: unknown): boolean =>

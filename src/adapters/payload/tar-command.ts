@@ -55,6 +55,7 @@ export function buildTarExtractArguments(directory: string): readonly string[] {
 export interface ReadTarOptions {
   readonly signal: AbortSignal;
   readonly allowChanging: boolean;
+  readonly onChanged?: ((path: string) => void) | undefined;
   /** The name of the volume or folder, for messages. */
   readonly displayName: string;
   readonly stallMs: number;
@@ -166,14 +167,22 @@ export const payloadNoSpaceFault = (
 
 const IGNORED_SOCKET = /^tar: (.*): socket ignored$/;
 const CHANGED = /^tar: (.*): file changed as we read it$/;
+/** What tar reports about a file that is truncated or deleted during the read. The stream stays valid. */
+const SHRANK_OR_VANISHED =
+  /^tar: (.*?): (?:File shrank by \d+ bytes?; padding with zeros|File removed before we read it|(?:Warning: )?Cannot \w+: No such file or directory)$/;
 const SUMMARY = /^tar: Exiting with failure status due to previous errors$/;
 
 function checkReadResult(exitCode: number, stderr: string, options: ReadTarOptions): void {
   const errorLines = splitLines(stderr).filter((line) => !SUMMARY.test(line));
-  const changed = errorLines.filter((line) => CHANGED.test(line));
-  const unexpected = errorLines.filter((line) => !CHANGED.test(line) && !IGNORED_SOCKET.test(line));
+  const findChangedPath = (line: string): string | undefined =>
+    (CHANGED.exec(line) ?? (options.allowChanging ? SHRANK_OR_VANISHED.exec(line) : null))?.[1];
+  const changed = errorLines.filter((line) => findChangedPath(line) !== undefined);
+  const unexpected = errorLines.filter((line) => findChangedPath(line) === undefined && !IGNORED_SOCKET.test(line));
   const data = { exitCode, complaints: errorLines.slice(0, 20) };
-  const isExpected = exitCode === 0 || (exitCode === 1 && changed.length > 0);
+  const isExpected =
+    exitCode === 0 ||
+    (exitCode === 1 && changed.length > 0) ||
+    (exitCode === 2 && changed.some((line) => !CHANGED.test(line)));
   if (!isExpected || unexpected.length > 0) {
     throw new Fault(
       'PAYLOAD_FAILED',
@@ -193,6 +202,8 @@ function checkReadResult(exitCode: number, stderr: string, options: ReadTarOptio
     );
   }
   for (const line of errorLines) {
+    const path = findChangedPath(line);
+    if (path !== undefined) options.onChanged?.(path);
     const socket = IGNORED_SOCKET.exec(line)?.[1];
     if (socket !== undefined) options.onNotCaptured(`socket ${socket.replace(/^\.\//, '')}`);
   }

@@ -34,11 +34,12 @@ export class TarMeter {
   }
 
   /** Yields each chunk only after the listing has accepted it. */
-  async *through(plain: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  async *through(plain: AsyncIterable<Buffer>, onBytes?: (doneBytes: number) => void): AsyncGenerator<Buffer> {
     for await (const chunk of plain) {
       this.#listing.write(chunk);
       this.#hash.update(chunk);
       this.#sizeBytes += chunk.length;
+      onBytes?.(this.#sizeBytes);
       yield chunk;
     }
   }

@@ -1,11 +1,13 @@
 // Selects where a backup stores each source, and the services that it must quiesce.
 import { isForRestic } from '../../core/spec/backup-selection.ts';
 import type { BackupConfig, Quiesce } from '../../core/spec/kinds/backup.ts';
+import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import type { BackupSource } from './capture/data-location.ts';
+import { isOneShot } from './restart-watch.ts';
 
 /** Selects the sources that are backed up to the restic repository. */
 export const selectResticSources = (
@@ -14,17 +16,22 @@ export const selectResticSources = (
 ): ReadonlySet<PayloadSource> =>
   new Set(captured.filter(({ location: holder }) => isForRestic(settings, holder)).map(({ source }) => source));
 
-/** A service without a `quiesce` setting is stopped if it mounts data that is backed up. */
+/**
+ * A service without a `quiesce` setting is stopped if it can write data that is backed up. A one-shot is paused instead,
+ * because starting it again would repeat its work.
+ */
 export function chooseQuiesceModes(
   { resolved }: HookSubject,
   { quiesce }: BackupConfig,
   captured: readonly BackupSource[],
+  applied: Applied | null,
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((source) => source.services));
   return new Map(
     sortByStartOrder(resolved.desired.services).map((service) => [
       service.name,
-      quiesce?.[service.name] ?? (users.has(service.name) ? 'stop' : 'none'),
+      quiesce?.[service.name] ??
+        (!users.has(service.name) ? 'none' : isOneShot(applied, service.name) ? 'pause' : 'stop'),
     ]),
   );
 }

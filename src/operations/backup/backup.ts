@@ -1,7 +1,6 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
 import { encodeManifest } from '../../core/archive/manifest.ts';
-import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -15,24 +14,26 @@ import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
-import type { Dependencies } from '../dependencies.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
 import { assertDataNotSwitching } from '../restore/switch/switch-lock.ts';
+import type { TransferListeners } from '../transfer-meter.ts';
 import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
-import { getActiveMove, quiesceStack, unquiesceStack } from './quiesce.ts';
+import { getActiveMove, unquiesceStack } from './quiesce.ts';
+import { readSources, type SourceToRead } from './read-sources.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
+  readonly onTransfer?: TransferListeners['onTransfer'];
   readonly purpose?: 'backup' | 'safety';
   readonly trigger?: string;
   /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
@@ -57,7 +58,10 @@ export const createBackupAction =
     await backup(ctx, stack, { signal, trigger: 'hook', isNested: true });
   };
 
-/** Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. */
+/**
+ * Throws NOT_FOUND if the stack is not deployed, LOCK_HELD, or a PAYLOAD_* or ARCHIVE_* fault. A SERVICE_* fault
+ * means that the archive exists, but a service did not come back.
+ */
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
@@ -100,7 +104,9 @@ async function runBackup(ctx: OperationContext, applied: Applied, options: Backu
     const subject = await loadDeployedSubject(ctx, applied, signal);
     // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
     if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
-    const work = (isCold = options.move !== undefined) => writeArchive(ctx, subject, isCold, options);
+    const restartFaults: Fault[] = [];
+    const work = (isCold = options.move !== undefined) =>
+      writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
     const result = options.isNested
       ? await work(!(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
       : await withHooks(
@@ -121,6 +127,12 @@ async function runBackup(ctx: OperationContext, applied: Applied, options: Backu
       state.stack.lastBackups.put(stack, last);
     }
     state.archive.backupDurationMs.put(result.archive, clock.nowMs() - run.startedAtMs);
+    for (const { code, message, data } of restartFaults) {
+      const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
+      // The enclosing deploy or restore replaces these containers, and may be what repairs them.
+      if (options.isNested) options.note?.(`warning: ${summary}`);
+      else throw new Fault(code, summary, { data: { ...data, archive: result.archive } });
+    }
     finishRun('succeeded', formatBackupRunMessage(result.archive));
     return result;
   } catch (error) {
@@ -165,7 +177,8 @@ async function writeArchive(
   ctx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
-  { signal, note = () => {}, move, purpose = 'backup' }: BackupOptions,
+  { signal, note = () => {}, move, purpose = 'backup', onTransfer }: BackupOptions,
+  onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
   const { deps } = ctx;
   const { archives, payloads } = deps;
@@ -187,34 +200,38 @@ async function writeArchive(
   const inRestic = selectResticSources(settings, captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
   const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
-  const quiesceModes = move === undefined ? chooseQuiesceModes(subject, settings, captured) : planFullStop(desired);
-  const records: PayloadRecord[] = [];
+  const quiesceModes =
+    move === undefined
+      ? chooseQuiesceModes(subject, settings, captured, deps.store.applied(stack.name))
+      : planFullStop(desired);
   const writtenDigests: string[] = [];
   try {
-    try {
-      await quiesceStack(ctx, stack.name, desired.project, quiesceModes, signal, move);
-      for (const { source, location: holder, identity, exclude } of captured) {
-        const { kind } = identity;
-        note(`reading ${kind} ${holder.name}`);
-        const onStall = (detail: string): void => {
-          note(`${detail}; quiesced services stay down until the read ends`);
-          emitStallWarning(deps, stack.name, detail);
-        };
-        if (repository && inRestic.has(source)) {
-          const reading = payloads.read(source, { signal, exclude, plain: true, onStall });
-          const stored = await repository.put(reading.stream, { stack: stack.name, signal });
-          records.push({ ...identity, format: 'tar', ...stored, ...(await reading.done) });
-          continue;
+    const sources = captured.map(({ source, location, identity, exclude, services }): SourceToRead => {
+      const restic = inRestic.has(source) ? repository : null;
+      const store: SourceToRead['store'] = async ({ stream, done }) => {
+        if (restic) {
+          const stored = await restic.put(stream, { stack: stack.name, signal });
+          return { ...identity, format: 'tar', ...stored, ...(await done) };
         }
-        const reading = payloads.read(source, { signal, exclude, onStall });
-        const blob = await archives.store.putBlob(reading.stream, signal);
+        const blob = await archives.store.putBlob(stream, signal);
         writtenDigests.push(blob.digest);
-        records.push({ ...identity, format: 'tar+zstd', blob, ...(await reading.done) });
-      }
-    } finally {
-      // Use a fresh signal: the services must be restarted even if the backup was cancelled.
-      if (move === undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal);
-    }
+        return { ...identity, format: 'tar+zstd', blob, ...(await done) };
+      };
+      const label = `${identity.kind} ${location.name}`;
+      return { source, label, name: identity.name, exclude, services, plain: restic !== null, store };
+    });
+    const { records, restartFault } = await readSources(ctx, {
+      stack: stack.name,
+      project: desired.project,
+      payloads,
+      sources,
+      modes: quiesceModes,
+      move,
+      signal,
+      note,
+      onTransfer,
+    });
+    if (restartFault) onRestartFault(restartFault);
     const put = async (bytes: Uint8Array) => {
       const blob = await archives.store.putBlob(toStream(bytes), signal);
       writtenDigests.push(blob.digest);
@@ -253,16 +270,6 @@ async function writeArchive(
     throw error;
   } finally {
     repository?.close();
-  }
-}
-
-/** Emits an event, because services may be down during the stall and a scheduled backup has no progress output. */
-function emitStallWarning(deps: Dependencies, stack: string, detail: string): void {
-  const message = `backup of ${stack}: ${detail}`;
-  try {
-    publishEvent(deps, { stack, level: 'warning', reason: 'BackupStands', message, revision: '' });
-  } catch {
-    // The warning is best effort. If the stall continues, the backup fails with its own error.
   }
 }
 

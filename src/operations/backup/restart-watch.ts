@@ -85,7 +85,7 @@ export class RestartWatch {
         announced.add(starting.service);
         this.#note(`waiting until ${starting.service} is healthy`);
       }
-      await deps.clock.sleep(POLL_MS, this.#signal);
+      await deps.clock.sleep(starting ? POLL_MS : stable.sinceMs + stableMs - nowMs, this.#signal);
     }
   }
 

@@ -178,7 +178,7 @@ export function openHelperContainerTransport(options: {
     async flush(location, signal) {
       throwIfFailed('sync', location, await runCommand(location, ['sync', '-f', MOUNT_POINT], signal));
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
+    async *read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall }) {
       const name = newName();
       let hasFailed = false;
       try {
@@ -190,6 +190,7 @@ export function openHelperContainerTransport(options: {
         yield* readTar(helper, {
           signal,
           allowChanging,
+          onChanged,
           displayName: describePayloadLocation(location),
           stallMs,
           onNotCaptured,

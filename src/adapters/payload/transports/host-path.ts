@@ -79,13 +79,14 @@ export function openHostPathTransport(options: {
       if (!stats?.isDirectory()) return `${getPayloadHostPath(location)} is not an accessible directory`;
       return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
     },
-    async *read(location, { signal, exclude, allowChanging, onNotCaptured, onStall }) {
+    async *read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall }) {
       const child = await programs.spawnStream(
         tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location)), signal),
       );
       yield* readTar(child, {
         signal,
         allowChanging,
+        onChanged,
         displayName: describePayloadLocation(location),
         stallMs,
         onNotCaptured,

@@ -18,6 +18,7 @@ export interface TransportReadOptions {
   readonly signal: AbortSignal;
   readonly exclude: readonly string[];
   readonly allowChanging: boolean;
+  readonly onChanged?: ((path: string) => void) | undefined;
   /** Called before the stream ends, once for each thing that the tar omits. */
   readonly onNotCaptured: (message: string) => void;
   /** Receives a warning when the transfer stalls, before it times out. */

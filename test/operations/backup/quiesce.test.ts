@@ -1,0 +1,197 @@
+// Tests which services a backup disturbs and how they come back, on the simulator.
+import { afterEach, describe, expect, it } from 'vitest';
+import { listStacks } from '../../../src/app/stacks/status.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { listQuiescedStacks, quiesceStack, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const IMAGE = 'image: windlass-test/busybox:1';
+const WRITER = `${IMAGE}, volumes: ["data:/data"]`;
+const ORDERED = `
+  db: { ${WRITER}, healthcheck: { test: "true" } }
+  app: { ${WRITER}, depends_on: { db: { condition: service_healthy } } }
+  mail: { ${WRITER} }`;
+const { signal } = new AbortController();
+
+let sim: SimEnvironment;
+let archives: SimArchives;
+afterEach(() => sim.dispose());
+
+async function deploy(services: string, files: Readonly<Record<string, string>> = {}): Promise<void> {
+  sim = new SimEnvironment();
+  archives = new SimArchives(sim);
+  archives.volumes.set('shop_data', { rows: 'one' });
+  sim.world.setBehaviour('shop/migrate', { kind: 'exit', code: 0, afterMs: 100 });
+  sim.source.push({ 'stacks/shop/compose.yaml': `services:${services}\nvolumes: { data: {} }\n`, ...files });
+  expect([...((await sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
+  sim.world.clearCalls();
+}
+
+const withSettings = (backup: string) => ({
+  'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: ${backup}\n`,
+});
+const backUp = (isNested = false) => sim.run(backup(sim.ctx, 'shop', { signal, isNested }));
+const listCalls = (): readonly string[] =>
+  sim.world.mutatingCalls().map(({ method, target }) => {
+    const container = sim.world.engine.containers.get(target);
+    return container ? `${method} ${container.name.split('-')[1]}` : method;
+  });
+
+/** Records the health of the database whenever the app starts. */
+function watchAppStarts(): readonly string[] {
+  const seen: string[] = [];
+  const { engine } = sim.deps;
+  const start = engine.start.bind(engine);
+  engine.start = (id, signal) => {
+    if (sim.world.container(id).name === 'shop-app-1') seen.push(sim.world.container('shop-db-1').health);
+    return start(id, signal);
+  };
+  return seen;
+}
+
+describe('the restart after a backup', () => {
+  it('waits for a healthy dependency, but not with services that do not need it', async () => {
+    await deploy(ORDERED);
+    const seen = watchAppStarts();
+    await backUp();
+    expect(listCalls().slice(3)).toEqual(['start db', 'start mail', 'start app']);
+    expect(seen).toEqual(['healthy']);
+  });
+
+  it('keeps that order after a crash', async () => {
+    await deploy(ORDERED);
+    const modes = new Map(['db', 'app'].map((service) => [service, 'stop' as const]));
+    await sim.run(quiesceStack(sim.ctx, 'shop', 'shop', modes, signal));
+    sim.crash();
+    const seen = watchAppStarts();
+    await sim.run(unquiesceStack(sim.ctx, 'shop', signal));
+    expect([seen, listQuiescedStacks(sim.ctx)]).toEqual([['healthy'], []]);
+  });
+
+  it('restarts the services that joined a stopped one, also in other stacks', async () => {
+    await deploy(
+      `
+  vpn: { ${WRITER} }
+  client: { ${IMAGE}, network_mode: "service:vpn" }
+  probe: { ${IMAGE}, pid: "service:client" }`,
+    );
+    sim.source.push({
+      'stacks/blog/compose.yaml': `services: { guest: { ${IMAGE}, network_mode: "container:shop-vpn-1" } }`,
+    });
+    await sim.apply();
+    sim.world.clearCalls();
+    await backUp();
+    expect(listCalls()).toEqual(
+      ['vpn', 'client', 'probe', 'guest'].flatMap((name) => [`stop ${name}`, `start ${name}`]),
+    );
+    expect([await sim.apply(), listQuiescedStacks(sim.ctx)]).toEqual([null, []]);
+  });
+
+  it('runs lifecycle hooks through Compose, and no one-shot', async () => {
+    await deploy(`
+  migrate: { ${WRITER} }
+  app:
+    { ${WRITER}, post_start: [{ command: ["true"] }], pre_stop: [{ command: ["true"] }],
+      depends_on: { migrate: { condition: service_completed_successfully } } }`);
+    const { startOrder } = sim.world.container('shop-migrate-1');
+    await backUp();
+    expect(listCalls()).toEqual(['stopServices', 'stop app', 'up']);
+    expect(sim.world.container('shop-migrate-1').startOrder).toBe(startOrder);
+    expect(sim.world.container('shop-app-1').state).toBe('running');
+  });
+
+  it('does not repeat a one-shot that was running', async () => {
+    await deploy(`\n  migrate: { ${WRITER}, x-windlass: { oneShot: true } }\n  web: { ${IMAGE} }`);
+    sim.world.setBehaviour('shop/migrate', null);
+    sim.world.start('shop-migrate-1');
+    await backUp();
+    expect(listCalls()).toEqual(['pause migrate', 'unpause migrate']);
+  });
+
+  it.each([
+    [{ kind: 'exit', code: 3, afterMs: 300 }, 'SERVICE_CRASHED'],
+    [{ kind: 'unhealthy' }, 'SERVICE_UNHEALTHY'],
+  ] as const)('fails the backup but keeps its archive if a service does not come back: %o', async (behaviour, code) => {
+    await deploy(ORDERED);
+    sim.world.setBehaviour('shop/db', behaviour);
+    const fault = await backUp().catch((error: unknown) => error);
+    const [entry] = await new ArchiveCatalog(sim.deps).list();
+    expect(fault).toMatchObject({ code, data: { service: 'db', archive: entry?.listed.id } });
+    expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })).toMatchObject([
+      { operation: 'backup', outcome: 'failed' },
+    ]);
+    expect(sim.world.container('shop-app-1').state).toBe('running');
+  });
+
+  it('does not blame the backup for a service that was already unhealthy', async () => {
+    await deploy(ORDERED);
+    sim.world.setBehaviour('shop/db', { kind: 'unhealthy' });
+    sim.world.setHealth('shop-db-1', 'unhealthy');
+    expect((await backUp()).payloads).toBe(1);
+  });
+
+  it('does not block the restore or deploy that encloses the backup', async () => {
+    await deploy(ORDERED);
+    sim.world.setBehaviour('shop/db', { kind: 'unhealthy' });
+    expect((await backUp(true)).payloads).toBe(1);
+    expect(sim.deps.store.events({ stack: 'shop' })).toContainEqual(expect.objectContaining({ reason: 'Unhealthy' }));
+  });
+});
+
+it('reports a stack as not ready only while its services are stopped', async () => {
+  await deploy(ORDERED);
+  const ready = { type: 'Ready', status: 'True', reason: 'Succeeded', message: '', revision: '', sinceMs: 0 } as const;
+  sim.deps.store.putConditions('shop', [ready]);
+  const getReady = () => listStacks(sim.ctx)[0]?.conditions.find(({ type }) => type === 'Ready');
+  const during: unknown[] = [];
+  archives.during = () => void during.push(getReady());
+  await backUp();
+  expect([...during, getReady()]).toMatchObject([{ status: 'Unknown', reason: 'BackingUp' }, ready]);
+});
+
+it('records the writers that kept running', async () => {
+  await deploy(ORDERED, withSettings('{ quiesce: { mail: none } }'));
+  const { read } = await new ArchiveCatalog(sim.deps).show((await backUp()).archive);
+  expect(read.manifest).toMatchObject({ payloads: [{ live: { services: ['mail'], changedFiles: 0 } }] });
+});
+
+describe('data that can be copied in advance', () => {
+  /** Returns the state of the database at each step. */
+  async function backUpStaged(failing: 'stage' | 'update' | null): Promise<readonly string[]> {
+    await deploy(ORDERED);
+    const steps: string[] = [];
+    const step = async (name: string): Promise<void> => {
+      steps.push(`${name} ${sim.world.container('shop-db-1').state}`);
+      if (name === failing) throw new Fault('PAYLOAD_NO_SPACE', 'injected');
+    };
+    const payloads = archives.payloads();
+    let isDiscarded = false;
+    payloads.stage = async (source) => {
+      await step('stage');
+      return {
+        sizeBytes: 1,
+        update: () => step('update'),
+        read: (options) => payloads.read(source, options),
+        discard: async () => {
+          isDiscarded = true;
+        },
+      };
+    };
+    archives.open({ payloads });
+    archives.during = () => step('read');
+    await backUp();
+    expect(isDiscarded).toBe(failing !== 'stage');
+    return steps;
+  }
+
+  it.each([
+    [null, ['stage running', 'update exited', 'read running']],
+    ['stage', ['stage running', 'read exited']],
+    ['update', ['stage running', 'update exited', 'read exited']],
+  ] as const)('is stored after the restart, or read directly after a failure of %s', async (failing, steps) => {
+    expect(await backUpStaged(failing)).toEqual(steps);
+  });
+});
