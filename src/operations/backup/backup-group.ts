@@ -7,6 +7,8 @@ import { backup } from './backup.ts';
 
 export interface GroupBackupResult {
   readonly archive: string;
+  /** Set if a member is partial. */
+  readonly partial?: true;
   readonly members: readonly (BackupResult & { readonly stack: string })[];
 }
 
@@ -58,7 +60,8 @@ export async function backupGroup(
       ),
       windlass: settings.version,
     });
-    return { archive: await archives.store.putManifest(bytes, archives.sign(bytes)), members };
+    const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
+    return { archive, members, ...(members.some(({ partial }) => partial) ? { partial: true } : {}) };
   } finally {
     state.archive.groupBackups.delete(runId);
   }

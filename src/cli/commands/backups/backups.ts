@@ -1,6 +1,7 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
+import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
@@ -108,7 +109,7 @@ function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly stri
   return [
     archive.id.slice(0, 12),
     formatOwner(archive),
-    archive.kind === 'archive' ? archive.purpose : archive.kind,
+    `${archive.kind === 'archive' ? archive.purpose : archive.kind}${archive.partial ? ',partial' : ''}`,
     archive.kind === 'damaged' ? '-' : formatSince(archive.madeAtMs),
     archive.kind === 'archive' ? formatSize(archive.sizeBytes) : '-',
     durationMs === null ? '-' : formatElapsed(durationMs),
@@ -146,6 +147,7 @@ export const show: Command = {
           `group      ${group}`,
           `created    ${new Date(madeAtMs).toISOString()} by Windlass ${windlass}`,
           `signed by  ${signedBy}`,
+          ...(result.partial ? ['partial    a member leaves out data; show the members for details'] : []),
           ...members.map((member) => `member     ${member.stack}: ${member.archive}`),
           ...edges.map(({ consumer, plug, provider }) => `integrates ${consumer}: ${plug} of ${provider}`),
         ].join('\n'),
@@ -153,6 +155,7 @@ export const show: Command = {
       return EXIT.done;
     }
     const { manifest, derived } = read;
+    const uncovered = describeUncoveredData(manifest);
     io.print(
       [
         `archive    ${read.id}`,
@@ -168,6 +171,9 @@ export const show: Command = {
         `files      ${manifest.files.length} from git${manifest.app ? `, ${manifest.app.source.length} from the app` : ''}`,
         `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
         ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
+        ...(uncovered.length > 0
+          ? [`partial    a restore does not bring back everything: ${oneLine(uncovered.join('; '))}`]
+          : []),
         ...(derived.length > 0
           ? [`derived    ${derived.join(', ')}: not recorded by the older version that created this archive`]
           : []),
@@ -189,7 +195,10 @@ export const drill: Command = {
     const app = await openApp();
     const result = await app.backups.drill({ stack: args[0] ?? '' }, withTransferLine(io, call));
     if (json) io.json(result);
-    else io.print(`${result.archive}: verified in ${formatElapsed(result.durationMs)}: ${result.message}`);
-    return EXIT.done;
+    else
+      io.print(
+        `${result.archive}: ${result.outcome} in ${formatElapsed(result.durationMs)}: ${oneLine(result.message)}`,
+      );
+    return result.outcome === 'verified' ? EXIT.done : EXIT.failed;
   },
 };
