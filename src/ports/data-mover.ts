@@ -10,6 +10,8 @@ export type MoveMethod = 'rename' | 'copy';
 /** `unknown` is a volume that this process cannot see on the host. A file or an unreadable folder is `filled`. */
 export type DataContents = 'missing' | 'empty' | 'filled' | 'unknown';
 
+export type OnCopyProgress = (pass: 'copying' | 'verifying', doneBytes: number, totalBytes: number | null) => void;
+
 export interface DataMover {
   /**
    * Returns the fastest method that may replace the contents exactly, or the reason why none can. The location need not
@@ -32,7 +34,7 @@ export interface DataMover {
    */
   renameData(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<boolean>;
   /** Copies into the cleared location `to`, with owners and attributes, then flushes and verifies the copy. */
-  copyData(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<void>;
+  copyData(from: DataLocation, to: DataLocation, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<void>;
 }
 
 /** The Docker volume name or the absolute path. */

@@ -51,7 +51,10 @@ export interface ReadPayloadOptions {
   readonly plain?: boolean;
   /** Accepts files that change during the read. By default they cause PAYLOAD_CHANGED. */
   readonly allowChanging?: boolean;
-  /** With `allowChanging`, receives each file that was seen to change or vanish. */
+  /**
+   * With `allowChanging`, receives each file that was seen to change. Files that shrink or vanish are accepted only if
+   * this is set, because the caller must record that data is missing.
+   */
   readonly onChanged?: (path: string) => void;
   /** Receives the number of uncompressed bytes read so far. */
   readonly onProgress?: (doneBytes: number) => void;

@@ -2,7 +2,7 @@
 import { access, constants, lstat, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { type DataLocation, type DataMover, describeLocation } from '../../ports/data-mover.ts';
+import { type DataLocation, type DataMover, describeLocation, type OnCopyProgress } from '../../ports/data-mover.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
@@ -113,7 +113,12 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     await (await requireHelper(location, signal)).clear(await locate(location, signal), signal);
   }
 
-  async function copyTree(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<void> {
+  async function copyTree(
+    from: DataLocation,
+    to: DataLocation,
+    signal: AbortSignal,
+    onProgress?: OnCopyProgress,
+  ): Promise<void> {
     const hostPath = await findHostPath(to, signal);
     if (hostPath !== null) await mkdir(hostPath, { recursive: true });
     const [source, target] = [await locate(from, signal), await locate(to, signal)];
@@ -121,11 +126,13 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     const writer = await selectTransport(to, target, signal);
     const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
     const [original, copy] = [new TarMeter({ fingerprint: true }), new TarMeter({ fingerprint: true })];
-    const tar = original.through(reader.read(source, options));
+    const tar = original.through(reader.read(source, options), (bytes) => onProgress?.('copying', bytes, null));
     await writer.write(target, tar, { signal, root: null, hasTrustedAttributes: true });
     if (writer.kind !== 'host-path') await (await requireHelper(to, signal)).flush(target, signal);
-    for await (const _ of copy.through(writer.read(target, options)));
-    const [expected, found] = [original.end(), copy.end()];
+    const expected = original.end();
+    const onVerified = (bytes: number) => onProgress?.('verifying', bytes, expected.plainBytes);
+    for await (const _ of copy.through(writer.read(target, options), onVerified));
+    const found = copy.end();
     if (
       expected.plainDigest !== found.plainDigest &&
       expected.summary.fingerprint?.exact !== found.summary.fingerprint?.exact
@@ -202,10 +209,10 @@ export function openDataMover(options: DataMoverOptions): DataMover {
       fsyncDirectory(dirname(source));
       return true;
     },
-    async copyData(from, to, signal) {
+    async copyData(from, to, signal, onProgress) {
       const path = await findHostPath(from, signal);
       const isFolder = path === null || (await lstat(path)).isDirectory();
-      await (isFolder ? copyTree(from, to, signal) : copyFile(from, to, signal));
+      await (isFolder ? copyTree(from, to, signal, onProgress) : copyFile(from, to, signal));
     },
   };
 }

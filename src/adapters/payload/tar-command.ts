@@ -175,7 +175,7 @@ const SUMMARY = /^tar: Exiting with failure status due to previous errors$/;
 function checkReadResult(exitCode: number, stderr: string, options: ReadTarOptions): void {
   const errorLines = splitLines(stderr).filter((line) => !SUMMARY.test(line));
   const findChangedPath = (line: string): string | undefined =>
-    (CHANGED.exec(line) ?? (options.allowChanging ? SHRANK_OR_VANISHED.exec(line) : null))?.[1];
+    (CHANGED.exec(line) ?? (options.allowChanging && options.onChanged ? SHRANK_OR_VANISHED.exec(line) : null))?.[1];
   const changed = errorLines.filter((line) => findChangedPath(line) !== undefined);
   const unexpected = errorLines.filter((line) => findChangedPath(line) === undefined && !IGNORED_SOCKET.test(line));
   const data = { exitCode, complaints: errorLines.slice(0, 20) };

@@ -13,11 +13,11 @@ import { requireStack } from '../stacks/lookup.ts';
 export async function backUpStack(
   ctx: OperationContext,
   { stack }: StackInput,
-  { signal, note }: Call,
+  { signal, note, onTransfer }: Call,
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
-  const result = await backup(ctx, stack, { signal, note });
+  const result = await backup(ctx, stack, { signal, note, onTransfer });
   clearBackupFailures(ctx, stack);
   return result;
 }
@@ -26,9 +26,9 @@ export async function backUpStack(
 export async function backUpGroup(
   ctx: OperationContext,
   { group }: { readonly group: string },
-  { signal, note }: Call,
+  { signal, note, onTransfer }: Call,
 ): Promise<GroupBackupResult> {
-  const result = await backupGroup(ctx, group, signal, note);
+  const result = await backupGroup(ctx, group, signal, note, onTransfer);
   for (const { stack } of result.members) clearBackupFailures(ctx, stack);
   return result;
 }

@@ -5,6 +5,10 @@ import type { LastDrill } from '../../state/records/drill.ts';
 import type { Call, StackInput } from '../call.ts';
 
 /** Rehearses a restore of the newest archive of a stack. */
-export function drillStack(ctx: OperationContext, { stack }: StackInput, { signal, note }: Call): Promise<LastDrill> {
-  return drill(ctx, stack, { signal, note });
+export function drillStack(
+  ctx: OperationContext,
+  { stack }: StackInput,
+  { signal, note, onTransfer }: Call,
+): Promise<LastDrill> {
+  return drill(ctx, stack, { signal, note, onTransfer });
 }

@@ -3,7 +3,7 @@ import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
-import { backup } from './backup.ts';
+import { type BackupOptions, backup } from './backup.ts';
 
 export interface GroupBackupResult {
   readonly archive: string;
@@ -23,6 +23,7 @@ export async function backupGroup(
   group: string,
   signal: AbortSignal,
   note: (line: string) => void,
+  onTransfer?: BackupOptions['onTransfer'],
 ): Promise<GroupBackupResult> {
   const { deps } = ctx;
   const { archives, source, clock, store, state, settings } = deps;
@@ -40,7 +41,10 @@ export async function backupGroup(
   const runId = clock.id();
   try {
     for (const stack of stacks) {
-      members.push({ stack, ...(await backup(ctx, stack, { signal, note: (line) => note(`${stack}: ${line}`) })) });
+      members.push({
+        stack,
+        ...(await backup(ctx, stack, { signal, onTransfer, note: (line) => note(`${stack}: ${line}`) })),
+      });
       // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };
       state.archive.groupBackups.put(runId, progress);

@@ -1,5 +1,6 @@
 // Reports a request's progress per stack and item, from the stored restore, clone and recovery records.
 
+import { formatTransfer, type TransferProgress } from '../../core/transfer.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -7,6 +8,8 @@ export interface RequestProgressItem {
   readonly item: string;
   /** A human-readable status. */
   readonly state: string;
+  /** The figures behind `state`, while data is being transferred. */
+  readonly transfer?: TransferProgress;
 }
 
 /** The list is empty for a purge and for a request that has not started. */
@@ -40,7 +43,13 @@ function listAttempts(deps: Pick<Dependencies, 'state'>, id: string): readonly R
   }
 }
 
-const listRestoreItems = ({ items, fault }: RestoreRecord, prefix: string): readonly RequestProgressItem[] => [
+const listRestoreItems = (
+  { items, fault, transfer, endedAtMs }: RestoreRecord,
+  prefix: string,
+): readonly RequestProgressItem[] => [
   ...Object.entries(items).map(([item, state]) => ({ item: prefix + item, state })),
+  ...(transfer && endedAtMs === 0
+    ? [{ item: prefix + transfer.activity, state: formatTransfer(transfer), transfer }]
+    : []),
   ...(fault === null ? [] : [{ item: `${prefix}failed`, state: `${fault.code}: ${fault.message}` }]),
 ];

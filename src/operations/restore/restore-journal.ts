@@ -1,18 +1,27 @@
 // Stores the progress of one restore, for the steps that run and resume it.
+import type { TransferProgress } from '../../core/transfer.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
+import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 
 export class RestoreJournal {
   readonly ctx: OperationContext;
   readonly plan: RestorePlan;
   readonly note: (line: string) => void;
+  readonly #onTransfer: TransferListeners['onTransfer'];
   #record: RestoreRecord;
 
-  constructor(ctx: OperationContext, record: RestoreRecord, note: (line: string) => void = () => {}) {
+  constructor(
+    ctx: OperationContext,
+    record: RestoreRecord,
+    note: (line: string) => void = () => {},
+    onTransfer?: TransferListeners['onTransfer'],
+  ) {
     this.ctx = ctx;
     this.plan = record.plan;
     this.note = note;
+    this.#onTransfer = onTransfer;
     this.#record = record;
   }
 
@@ -25,6 +34,18 @@ export class RestoreJournal {
     const record = { ...this.#record, ...change };
     this.ctx.deps.state.request.restores.put(record.id, record);
     this.#record = record;
+  }
+
+  /** Prints the progress of `work`, and stores it for `windlass requests ID`. */
+  withProgress<T>(work: (report: ReportBytes) => Promise<T>): Promise<T> {
+    const store = (transfer: TransferProgress | null): void => {
+      try {
+        this.save({ transfer });
+      } catch {
+        // Progress is only for display. The next step that must be stored reports the error.
+      }
+    };
+    return withTransferMeter(this.ctx.deps.clock, { note: this.note, onTransfer: this.#onTransfer, store }, work);
   }
 
   /** Stores and prints the status of a step or resource. */

@@ -1,6 +1,7 @@
 // The stored progress of a restore.
 import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { TransferProgress } from '../../core/transfer.ts';
 import type { DataSwitch } from './data-switch.ts';
 import type { RestorePlan } from './restore-plan.ts';
 
@@ -36,6 +37,8 @@ export interface RestoreRecord {
   /** The volumes and folders that have been written and verified. */
   readonly staged: readonly string[];
   readonly isBooting: boolean;
+  /** The progress of the data transfer that is running, if any. */
+  readonly transfer?: TransferProgress | null;
   /** Absent before the switch, and if an earlier version switched the stack to the staged names. */
   readonly switch?: DataSwitch;
   readonly fault: { readonly code: string; readonly message: string } | null;

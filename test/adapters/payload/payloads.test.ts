@@ -387,6 +387,19 @@ describe('reading a volume', () => {
     expect(await catchFault(reading.done)).toBe(fault);
   });
 
+  it.each([
+    ['File removed before we read it', 1],
+    ['File shrank by 512 bytes; padding with zeros', 1],
+    ['Cannot open: No such file or directory', 2],
+  ])('accepts "%s" if the caller records changes', async (message, exitCode) => {
+    engine.add('data');
+    const programs = fakeTar(`$TAR "$@"; echo 'tar: ./log: ${message}' >&2; exit ${exitCode}`);
+    const changed: string[] = [];
+    const options = { signal: never, allowChanging: true, onChanged: (path: string) => void changed.push(path) };
+    await collectPayload(payloads({ programs }).read({ kind: 'volume', name: 'data' }, options));
+    expect(changed).toEqual(['./log']);
+  });
+
   it('accepts a changing file if that is allowed, but never a removed one', async () => {
     engine.add('data');
     const changed = "echo 'tar: ./x: file changed as we read it' >&2";

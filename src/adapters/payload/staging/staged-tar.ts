@@ -188,6 +188,8 @@ export class StagedTar {
       stallMs,
       onStall,
       allowChanging: names === null,
+      // The second scan finds every changed file by itself.
+      onChanged: () => {},
       onNotCaptured: (message) => void (names && this.notCaptured.push(message)),
     });
   }

@@ -19,6 +19,7 @@ import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import type { TransferListeners } from '../../transfer-meter.ts';
 import { withLeases } from '../../with-leases.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
@@ -34,6 +35,7 @@ export const toDrillName = (stack: string): string => `${stack.slice(0, 63 - SUF
 export interface DrillOptions {
   readonly signal: AbortSignal;
   readonly note?: (line: string) => void;
+  readonly onTransfer?: TransferListeners['onTransfer'];
   readonly trigger?: string;
 }
 
@@ -137,7 +139,7 @@ async function restoreAndTest(
   ctx: OperationContext,
   stack: string,
   id: string,
-  { signal, note = () => {} }: DrillOptions,
+  { signal, note = () => {}, onTransfer }: DrillOptions,
   order: readonly DrillMember[],
   hooks: HookRecord[],
 ): Promise<string> {
@@ -176,6 +178,7 @@ async function restoreAndTest(
     await restore(isolatedCtx, planned.plan, {
       signal,
       id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
+      onTransfer,
       note: (line) => note(`${scratch}: ${line}`),
       backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });

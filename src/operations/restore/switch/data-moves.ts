@@ -1,6 +1,6 @@
 // Plans and runs the moves of a switch and of its rollback. Every move can be resumed from its stored state.
 import { Fault } from '../../../core/fault.ts';
-import { type DataLocation, type DataMover, describeLocation } from '../../../ports/data-mover.ts';
+import { type DataLocation, type DataMover, describeLocation, type OnCopyProgress } from '../../../ports/data-mover.ts';
 import type { DataMove, SwitchTarget } from '../../../state/records/data-switch.ts';
 
 const below = (location: DataLocation, path: string): readonly DataLocation[] =>
@@ -77,6 +77,7 @@ export async function runMove(
   move: DataMove,
   save: (state: DataMove['state']) => void,
   signal: AbortSignal,
+  onProgress?: OnCopyProgress,
 ): Promise<void> {
   const { from, to, role, state } = move;
   if (isMoveComplete(move)) return;
@@ -94,7 +95,7 @@ export async function runMove(
   }
   save('copying');
   await mover.clearData(to, signal);
-  await mover.copyData(from, to, signal);
+  await mover.copyData(from, to, signal, onProgress);
   save('copied');
 }
 

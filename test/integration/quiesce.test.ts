@@ -1,0 +1,87 @@
+// Tests on a real engine that a backup with an advance copy holds the data of the moment of the stop, and that the
+// services come back with their hooks and namespaces.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { buildTarCreateArguments } from '../../src/adapters/payload/tar-command.ts';
+import type { Manifest } from '../../src/core/archive/manifest.ts';
+import { docker, Fleet, inspect } from '../e2e/fleet.ts';
+
+const COPIED = 'wlt-quiesce-copied';
+const JOINED = 'wlt-quiesce-joined';
+const SMALL = 'image: windlass-test/busybox:1, init: true';
+
+/** The service writes while it runs and again when it stops, but not after its restart. */
+const WRITER = `
+cd /data
+if [ ! -e database ]; then
+  head -c 40000000 /dev/urandom >database; echo old >kept; echo old >doomed; ln kept link
+  stop() {
+    dd if=/dev/urandom of=database bs=4096 seek=77 count=9 conv=notrunc
+    touch -r kept /tmp/time; echo new >kept; touch -r /tmp/time kept
+    chown 12:34 kept; rm doomed; exit
+  }
+  trap stop TERM
+  touch /tmp/up
+  while :; do echo line >>log; echo x >journal; usleep 5000; rm journal; done
+fi
+touch /tmp/up; exec sleep 9999`;
+
+let fleet: Fleet;
+
+async function runOk(...args: string[]): Promise<{ out: string; err: string }> {
+  const { code, out, err } = await fleet.windlass(...args);
+  expect(code, `${args.join(' ')}: ${out}${err}`).toBe(0);
+  return { out: out.trim(), err };
+}
+
+beforeAll(async () => {
+  fleet = new Fleet();
+  fleet.owns(COPIED, JOINED);
+  fleet.removeLeftovers();
+  fleet.push({
+    [`stacks/${COPIED}/compose.yaml`]: `services:
+  db:
+    { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: [sh, -c, ${JSON.stringify(WRITER)}],
+      healthcheck: { test: test -e /tmp/up, interval: 200ms, retries: 300 } }
+volumes: { data: {} }
+`,
+    [`stacks/${JOINED}/compose.yaml`]: `services:
+  migrate: { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: [sh, -c, "echo migrate >>/data/log"] }
+  vpn:
+    { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: sleep 9999,
+      depends_on: { migrate: { condition: service_completed_successfully } },
+      post_start: [{ command: [sh, -c, "echo post_start >>/data/log"] }],
+      pre_stop: [{ command: [sh, -c, "echo pre_stop >>/data/log"] }] }
+  client: { ${SMALL}, network_mode: "service:vpn", command: sleep 9999 }
+  cache:
+    { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: sleep 9999,
+      healthcheck: { test: "true", interval: 1s } }
+volumes: { data: {} }
+`,
+    [`stacks/${JOINED}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { quiesce: { cache: pause } }\n',
+  });
+  await runOk('apply', '--yes');
+});
+afterAll(() => fleet.dispose());
+
+it('archives exactly what the stopped service left behind', async () => {
+  const { out: id, err } = await runOk('backup', COPIED);
+  expect(err).toContain('storing the copy of volume data');
+  const { manifest } = JSON.parse((await runOk('backups', 'show', id, '-o', 'json')).out) as { manifest: Manifest };
+  const root = docker('volume', 'inspect', '-f', '{{.Mountpoint}}', `${COPIED}_data`);
+  const direct = execFileSync('tar', buildTarCreateArguments(root, []), { maxBuffer: 2 ** 27 });
+  expect(manifest.payloads).toMatchObject([{ plainDigest: createHash('sha256').update(direct).digest('hex') }]);
+  expect(readdirSync(root)).not.toContain('doomed');
+  expect(readdirSync(dirname(root))).toEqual(['_data']);
+});
+
+it('restarts services with their hooks and shared namespaces, and repeats no one-shot', async () => {
+  await runOk('backup', JOINED);
+  const exec = (service: string, ...command: string[]) => docker('exec', `${JOINED}-${service}-1`, ...command);
+  expect(exec('vpn', 'cat', '/data/log').split('\n')).toEqual(['migrate', 'post_start', 'pre_stop', 'post_start']);
+  expect(exec('client', 'readlink', '/proc/self/ns/net')).toBe(exec('vpn', 'readlink', '/proc/self/ns/net'));
+  expect(inspect(`${JOINED}-cache-1`).State).toMatchObject({ Health: { Status: 'healthy' } });
+});
