@@ -72,7 +72,8 @@ export function verifyManifestSignature(
   }
   if (!isValid) throw signatureFault('does not match its manifest');
   if (trusted !== null && !trusted.includes(publicKey))
-    throw signatureFault(`was made by an untrusted key (${computeSigningKeyId(publicKey)})`);
+    // After the loss of its controller, the archive may be the only place that still has the key.
+    throw signatureFault(`was made by an untrusted key (${computeSigningKeyId(publicKey)}): ${publicKey}`);
   return publicKey;
 }
 

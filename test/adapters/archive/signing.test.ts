@@ -89,6 +89,7 @@ describe('a signature', () => {
     expect(verifyManifestSignature(BYTES, signature, null)).toBe(theirs.publicKey);
     expect(describeFailure(() => verifyManifestSignature(BYTES, signature, [ours.publicKey]))).toContain(theirs.keyId);
     expect(describeFailure(() => verifyManifestSignature(BYTES, signature, []))).toMatch(/^ARCHIVE_UNTRUSTED/);
+    expect(describeFailure(() => verifyManifestSignature(BYTES, signature, []))).toContain(signature.split(' ')[2]);
   });
 
   it.each<[string, (line: string) => string]>([
