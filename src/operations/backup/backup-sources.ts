@@ -27,13 +27,11 @@ export function chooseQuiesceModes(
   applied: Applied | null,
 ): ReadonlyMap<string, Quiesce> {
   const users = new Set(captured.flatMap((source) => source.services));
-  return new Map(
-    sortByStartOrder(resolved.desired.services).map((service) => [
-      service.name,
-      quiesce?.[service.name] ??
-        (!users.has(service.name) ? 'none' : isOneShot(applied, service.name) ? 'pause' : 'stop'),
-    ]),
-  );
+  // A failed deploy may have left writers that the deployed revision does not declare.
+  const names = new Set([...sortByStartOrder(resolved.desired.services).map(({ name }) => name), ...users]);
+  const getDefault = (name: string): Quiesce =>
+    !users.has(name) ? 'none' : isOneShot(applied, name) ? 'pause' : 'stop';
+  return new Map([...names].map((name) => [name, quiesce?.[name] ?? getDefault(name)]));
 }
 
 /** A move stops every service, including those that mount no data. */

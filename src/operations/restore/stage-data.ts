@@ -1,6 +1,8 @@
 // Writes and verifies the archived data next to the live data, and removes these copies again.
+import { basename } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
+import type { Payloads } from '../../ports/payloads.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
@@ -17,6 +19,15 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     const found = manifest.payloads.find((payload) => payload.kind === kind && payload.name === name);
     if (!found) throw new Error(`payload ${name} is in the plan but not in the archive`);
     return found;
+  };
+  const write: Payloads['write'] = (open, into, options) => {
+    const label = into.kind === 'volume' ? `volume ${into.name}` : `folder ${basename(into.path)}`;
+    return journal.withProgress((report) =>
+      payloads.write(open, into, {
+        ...options,
+        onProgress: (pass, doneBytes) => report(`${pass} ${label}`, doneBytes, options.expected.plainBytes),
+      }),
+    );
   };
   const isStaged = (name: string): boolean => journal.record.staged.includes(name);
   const markStaged = (name: string, kind: string): void =>
@@ -40,7 +51,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     else {
       const expected = findPayload('volume', staged.payload);
       const open = () => archives.store.readBlob(expected.blob.digest, signal);
-      const { notRestored } = await payloads.write(open, volume, {
+      const { notRestored } = await write(open, volume, {
         signal,
         expected,
         assertOwnership: assertLeasesHeld,
@@ -60,7 +71,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     // Remove the leftovers of an earlier attempt. Nothing else writes to a generation before it is mounted.
     await removeDataFolder(journal.ctx.deps, path, signal);
     await files.ensureFolder(path.slice(0, path.lastIndexOf('/')));
-    await payloads.write(
+    await write(
       () => archives.store.readBlob(expected.blob.digest, signal),
       { kind: 'folder', path, within: tree },
       { signal, expected, assertOwnership: assertLeasesHeld },

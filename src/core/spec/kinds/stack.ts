@@ -92,7 +92,7 @@ export const BackupSettings = Type.Object(
       mapOf(
         Service,
         oneOf(QUIESCE, { description: '`stop`, `pause` or `none`' }),
-        'a map of services to how they are quiesced during a backup; an unlisted service is stopped if it mounts backed-up data',
+        'a map of services to how they are quiesced during a backup; an unlisted service is stopped if it can write backed-up data',
       ),
     ),
     volumes: Type.Optional(

@@ -129,7 +129,11 @@ async function runMoves(journal: RestoreJournal, list: 'moves' | 'undo', signal:
       saveSwitch(journal, { [list]: getMoves().with(index, { ...move, state }) });
       if (state === 'copying') journal.note(`copying ${describeLocation(move.from)} to ${describeLocation(move.to)}`);
     };
-    await runMove(payloads, move, save, signal);
+    await journal.withProgress((report) =>
+      runMove(payloads, move, save, signal, (pass, ...bytes) =>
+        report(`${pass} ${describeLocation(move.from)}`, ...bytes),
+      ),
+    );
   }
 }
 
