@@ -40,6 +40,9 @@ export async function decryptWithAge(identities: readonly string[], ciphertext: 
   }
 }
 
+export const generateAgeIdentity = async (): Promise<string> =>
+  (await import('age-encryption')).generateX25519Identity();
+
 /** Throws FILES_FAILED if the identity is invalid. The cause is omitted, because its message may quote the key. */
 export async function deriveAgeRecipient(identity: string): Promise<string> {
   const age = await import('age-encryption');

@@ -3,9 +3,6 @@
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { StoreEncryption } from '../../../ports/archive-backend.ts';
-import type { RemoteObjectInfo, RemoteObjects, Upload } from '../remote/remote-objects.ts';
-import { requireProgress } from '../remote/require-progress.ts';
-import { DEFAULT_REMOTE_RETRY } from '../remote/retry.ts';
 import {
   AGE_PREFIX_BYTES,
   type AgeEncryptor,
@@ -16,7 +13,10 @@ import {
   openAgeHeader,
   toEncryptedSize,
   toPlainSize,
-} from './age-stream.ts';
+} from '../../vault/age-stream.ts';
+import type { RemoteObjectInfo, RemoteObjects, Upload } from '../remote/remote-objects.ts';
+import { requireProgress } from '../remote/require-progress.ts';
+import { DEFAULT_REMOTE_RETRY } from '../remote/retry.ts';
 import { Keyring, type KeyringOptions, type WriteKeys } from './keyring.ts';
 import {
   ENCRYPTED_BLOBS,

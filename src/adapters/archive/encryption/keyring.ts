@@ -2,7 +2,7 @@
 // hold the store keys, encrypted to the recipients. Key files are only ever added, so no writer can lose another's key.
 import { randomBytes } from 'node:crypto';
 import { Fault } from '../../../core/fault.ts';
-import { decryptWithAge, deriveAgeRecipient, encryptWithAge } from '../../vault/age.ts';
+import { decryptWithAge, deriveAgeRecipient, encryptWithAge, generateAgeIdentity } from '../../vault/age.ts';
 import type { AgeIdentitySource } from '../../vault/identity.ts';
 import type { RemoteObjects } from '../remote/remote-objects.ts';
 import {
@@ -138,8 +138,7 @@ export class Keyring {
   }
 
   async #generateKey(): Promise<string> {
-    const age = await import('age-encryption');
-    const key = await age.generateX25519Identity();
+    const key = await generateAgeIdentity();
     this.#options.redactor.add(key);
     return key;
   }

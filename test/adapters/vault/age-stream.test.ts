@@ -11,9 +11,9 @@ import {
   openAgeHeader,
   toEncryptedSize,
   toPlainSize,
-} from '../../../../src/adapters/archive/encryption/age-stream.ts';
-import { readAll } from '../store-fixture.ts';
-import { generateAgeKey } from './encryption-fixture.ts';
+} from '../../../src/adapters/vault/age-stream.ts';
+import { generateAgeKey } from '../archive/encryption/encryption-fixture.ts';
+import { readAll } from '../archive/store-fixture.ts';
 
 const CHUNK = 64 * 1024;
 const key = await generateAgeKey();
