@@ -181,7 +181,7 @@ export async function benchBackup(): Promise<readonly Row[]> {
     ];
   } finally {
     await fleet.dispose();
-    // Each restore retained the previous generation of the volume.
+    // Each restore retained the previous contents in a volume of its own.
     const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
     for (const retained of volumes.split('\n').filter(Boolean)) docker('volume', 'rm', '-f', retained);
   }

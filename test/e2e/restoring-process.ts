@@ -1,5 +1,6 @@
 // Runs or resumes restore ID and prints its number of mutating calls. A TARGET other than STACK runs a recovery.
 // Arguments: STATE URL STACK TARGET ARCHIVE ID [KILL_AT]. The process sends itself SIGKILL before call KILL_AT.
+// KILL_SIGNAL sets another signal. KILL_CALLS counts only the calls of the `switch`, or those of one method.
 import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { OperationContext } from '../../src/operations/context.ts';
@@ -18,15 +19,20 @@ let calls = 0;
 /** Read-only calls are not counted. */
 const READS =
   /^(?:find|mark|list|read|inspectVolume|volumeSizeBytes|close|info|composeVersion|observe|events|resolve|logs|value|values|applied|allApplied|holds|leases|renew|attempt|written|conditions|journalOf|changeCounter|runs|scratch)/;
+const { KILL_SIGNAL = 'SIGKILL', KILL_CALLS } = process.env;
+function isCounted(method: string): boolean {
+  if (KILL_CALLS === 'switch') return !READS.test(method) && deps.state.request.restores.get(id)?.phase === 'booted';
+  return KILL_CALLS === undefined ? !READS.test(method) : method === KILL_CALLS;
+}
 const withKillPoint = <T extends object>(inner: T): T =>
   new Proxy(inner, {
     get(target, key) {
       const value = Reflect.get(target, key, target);
       if (typeof value !== 'function' || typeof key !== 'string') return value;
       return (...args: unknown[]): unknown => {
-        if (READS.test(key)) return Reflect.apply(value, target, args);
+        if (!isCounted(key)) return Reflect.apply(value, target, args);
         calls += 1;
-        if (calls === Number(killAt)) process.kill(process.pid, 'SIGKILL');
+        if (calls === Number(killAt)) process.kill(process.pid, KILL_SIGNAL);
         return Reflect.apply(value, target, args);
       };
     },

@@ -145,14 +145,11 @@ const sql = (stack: string, statement: string): string =>
 /** Collects the user-visible state of the three stacks. `as` maps an original name to the current one. */
 async function collectState(as: (name: string) => string): Promise<StackFields> {
   const side: StackFields = {};
-  /** Normalizes stack names, state paths and generation numbers. */
+  /** Normalizes stack names and state paths. */
   const plain = (text: string): string => {
     let normalized = text;
     for (const name of FIRST) normalized = normalized.replaceAll(as(name), name);
-    return normalized
-      .replaceAll(machine, '/state')
-      .replace(/_g\d+\b/g, '')
-      .replace(/\.generation-\d+\//g, '');
+    return normalized.replaceAll(machine, '/state');
   };
   const put = (field: string, value: unknown): void => {
     side[plain(field)] = plain(typeof value === 'string' ? value : JSON.stringify(value));

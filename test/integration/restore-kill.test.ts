@@ -1,5 +1,7 @@
 // Kills a restore or recovery at many points and checks that resuming it never mixes old and new data.
 import { execFile } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openDependencies } from '../../src/bootstrap/dependencies.ts';
 import { docker, Fleet, inspect } from '../e2e/fleet.ts';
@@ -9,6 +11,9 @@ const STACK = 'wlt-rkill';
 const KILLS = Number(process.env['WINDLASS_KILLS'] ?? 10);
 /** The number of kill points in a recovery. */
 const RECOVERS = Math.ceil(KILLS / 2);
+/** Each kill in the switch is a test of its own, so that `-t` can select some. */
+const SWITCH_KILLS = Number(process.env['WINDLASS_KILLS'] ?? 4);
+const OTHER = `${STACK}-by-hand`;
 const PROCESS = entry('test/e2e/restoring-process.ts');
 const COMPOSE = `services:
   web:
@@ -17,6 +22,7 @@ const COMPOSE = `services:
     network_mode: none
     stop_grace_period: 0s
     user: "0"
+    restart: always
     environment: { PASSWORD: $PASSWORD }
     volumes: [data:/data, ./files:/files]
 volumes: { data: {} }
@@ -28,13 +34,16 @@ describe('a restore whose process is killed', () => {
 
   const runRestore = (
     id: string,
-    { at, target = STACK }: { at?: number; target?: string } = {},
+    { at, target = STACK, env }: { at?: number; target?: string; env?: Record<string, string> } = {},
   ): Promise<{ signal: string | null; calls: number; err: string }> =>
     new Promise((done) => {
       const args = [PROCESS, fleet.state, fleet.bare, STACK, target, archive, id];
       if (at !== undefined) args.push(String(at));
-      execFile(process.execPath, args, { encoding: 'utf8', timeout: 120_000 }, (error, out, err) =>
-        done({ signal: error?.signal ?? null, calls: Number(out.trim() || -1), err }),
+      execFile(
+        process.execPath,
+        args,
+        { encoding: 'utf8', timeout: 120_000, env: { ...process.env, ...env } },
+        (error, out, err) => done({ signal: error?.signal ?? null, calls: Number(out.trim() || -1), err }),
       );
     });
   const inside = (stack: string, ...command: string[]): string => docker('exec', `${stack}-web-1`, ...command);
@@ -99,6 +108,52 @@ describe('a restore whose process is killed', () => {
     },
     60_000 + KILLS * 30_000,
   );
+
+  describe('in its switch', () => {
+    const env = { KILL_CALLS: 'switch' };
+    const listStates = () =>
+      docker('ps', '-a', '-q', '--filter', `volume=${STACK}_data`)
+        .split('\n')
+        .map((id) => docker('inspect', '-f', '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}', id));
+    let points: readonly number[] = [];
+    let paths: readonly string[] = [];
+
+    beforeAll(async () => {
+      const options = [`--name=${OTHER}`, '--network=none', '--restart=always', '--stop-timeout=0'];
+      const label = `--label=com.docker.compose.project=${OTHER}`;
+      fleet.owns(OTHER);
+      docker('run', '-d', ...options, label, '-v', `${STACK}_data:/data`, 'windlass-test/busybox:1', 'sleep', '1d');
+      const volume = docker('volume', 'inspect', '-f', '{{.Mountpoint}}', `${STACK}_data`);
+      paths = [
+        join(volume, 'a'),
+        join(volume, 'b'),
+        join(fleet.state, 'stacks', STACK, 'tree/stacks', STACK, 'files/c'),
+      ];
+      const { calls, err } = await runRestore('switch-whole', { env });
+      expect(calls, err).toBeGreaterThan(SWITCH_KILLS);
+      // The first calls only prepare the switch, and their number depends on the cache.
+      points = pickKillPoints(SWITCH_KILLS, calls - 2, 2).map((at) => at + 2);
+    }, 120_000);
+    afterAll(() => void docker('rm', '-f', OTHER));
+
+    it.each(Array.from({ length: SWITCH_KILLS }, (_, nth) => nth))(
+      'leaves no user on a mixture and then finishes, at point %i',
+      async (nth) => {
+        const id = `switch-${nth}`;
+        write(id);
+        expect((await runRestore(id, { at: points[nth] ?? 0, env })).signal).toBe('SIGKILL');
+        const found = new Set(paths.map((path) => (existsSync(path) ? readFileSync(path, 'utf8') : path)));
+        if (found.size > 1) expect(listStates()).toEqual(['exited no', 'exited no']);
+        const resumed = await runRestore(id);
+        expect([readContents(), docker('exec', OTHER, 'cat', '/data/a')], resumed.err).toEqual([
+          ['archived'],
+          'archived',
+        ]);
+        expect(listStates()).toEqual(['running always', 'running always']);
+      },
+      120_000,
+    );
+  });
 
   it(
     `completes a renamed recovery and leaves the original untouched at ${RECOVERS} kill points`,

@@ -118,6 +118,7 @@ describe('a restore', () => {
     expect(exec(`${OTHER}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('old\nold');
     expect(exec(`${OTHER}-web-1`, 'stat', '-c', '%u:%g %a', '/data/file')).toBe('999:26 600');
     expect(exec(`${OTHER}-web-1`, 'ls', '/data')).toBe('file');
+    expect(docker('volume', 'inspect', '-f', '{{.Labels.kept}}', `${OTHER}_data`)).toBe('yes');
     expect(docker('port', `${OTHER}-web-1`)).toBe('80/tcp -> 127.0.0.1:18474');
     expect(secret(`${OTHER}-web-1`)).toBe(secret(`${STACK}-web-1`));
     expect(inspect(`${STACK}-web-1`).Id).toBe(before.Id);
@@ -145,13 +146,13 @@ describe('a restore', () => {
       '--network',
       'none',
       '-v',
-      `${STACK}_data:/data`,
+      `${STACK}_data_before_g1:/data`,
       'windlass-test/busybox:1',
       'ls',
       '/data',
     );
     expect(kept).toBe('file\nmore');
-    expect(docker('volume', 'inspect', '-f', '{{.Labels.kept}}', `${STACK}_data_g1`)).toBe('yes');
+    expect(docker('volume', 'inspect', '-f', '{{.Labels.kept}}', `${STACK}_data`)).toBe('yes');
     // Git declares another image, but the stack stays at the restored revision.
     const { commit } = (await planned()) ?? {};
     expect(commit).toBe(deps.store.applied(STACK)?.revision);
@@ -200,7 +201,7 @@ describe('a restore', () => {
         '--network',
         'none',
         '-v',
-        `${APP}_data:/data`,
+        `${APP}_data_before_g1:/data`,
         'windlass-test/busybox:1',
         'cat',
         '/data/file',
@@ -250,22 +251,23 @@ describe('a restore', () => {
     }
   }, 300_000);
 
-  it('waits while another project uses a volume that it would replace', async () => {
+  it('waits for a user of the volume that stopping would remove', async () => {
     const otherContainer = docker(
       'run',
       '-d',
+      '--rm',
       '--network',
       'none',
       '-v',
-      `${STACK}_data_g2:/d`,
+      `${STACK}_data:/d`,
       'windlass-test/busybox:1',
       'sleep',
       '60',
     );
-    await expect(planned().finally(() => docker('rm', '-f', otherContainer))).rejects.toThrow(`mount ${STACK}_data_g3`);
+    await expect(planned().finally(() => docker('rm', '-f', otherContainer))).rejects.toThrow('--rm');
   });
 
-  it('restores a device-backed volume only to a local volume of another stack', async () => {
+  it('restores a device-backed volume without a helper image only to a local volume of another stack', async () => {
     const [stack, target] = [`${STACK}-nas`, `${STACK}-nas2`];
     const device = mkdtempSync(join(fleet.dir, 'nas-'));
     fleet.owns(target);
@@ -280,7 +282,7 @@ volumes:
     expect((await fleet.windlass('apply', '--stack', stack, '--yes')).code).toBe(0);
     writeFileSync(join(device, 'file'), 'old');
     const { out, err } = await fleet.windlass('backup', stack);
-    expect(err).toMatch(/_tmp is a tmpfs.*another stack name/s);
+    expect(err).toMatch(/_tmp is a tmpfs/);
     writeFileSync(join(device, 'file'), 'new');
     await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
     expect(await planClone(ctx, { kind: 'Move', stack, target }, never)).toMatchObject({
@@ -306,9 +308,10 @@ volumes:
     const work = restore(failing, plan, { signal: never, backup: safety, id: 'failing' });
     await expect(work).rejects.toThrow('no');
     expect(exec(`${STACK}-web-1`, 'cat', '/data/file', '/conf/file')).toBe('live\nold');
-    expect(docker('volume', 'ls', '-q', '--filter', `name=${STACK}_data_g`).split('\n').sort()).toEqual([
-      `${STACK}_data_g1`,
-      `${STACK}_data_g2`,
+    expect(docker('volume', 'ls', '-q', '--filter', `name=${STACK}_data`).split('\n').sort()).toEqual([
+      `${STACK}_data`,
+      `${STACK}_data_before_g1`,
+      `${STACK}_data_before_g2`,
     ]);
     expect(deps.state.request.restores.get('failing')?.phase).toBe('failed');
   }, 120_000);

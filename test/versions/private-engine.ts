@@ -33,6 +33,8 @@ export interface PrivateEngine {
   /** A command prefix that runs a program in the engine's network namespace, where its ports are published. */
   readonly inNetwork: readonly string[];
   stop(): Promise<void>;
+  /** Keeps the data but gets a new /run, as after a reboot. */
+  restart(whileDown?: () => Promise<void>): Promise<void>;
 }
 
 export interface PrivateEngineOptions {
@@ -53,10 +55,37 @@ const getConfigPath = (folder: string): string => join(folder, 'daemon.json');
 /** Needs root on Debian. Call it before pointing DOCKER_HOST at the result, because it copies images from there. */
 export async function startPrivateEngine(options: PrivateEngineOptions = {}): Promise<PrivateEngine> {
   if (process.getuid?.() !== 0) throw new Error('only root can start a private Docker engine');
-  const searchPath = [...findEnginePrograms(), process.env['PATH'], '/usr/sbin', '/sbin'].join(delimiter);
   const folder = mkdtempSync(join(tmpdir(), FOLDER_PREFIX));
-  const host = getHost(folder);
   writeConfig(folder);
+  const stop = (): Promise<void> => stopPrivateEngine(folder);
+  let pid: number | undefined;
+  try {
+    pid = await startDaemon(folder, options);
+    await copyImages(folder, options.images);
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return {
+    host: getHost(folder),
+    folder,
+    get inNetwork() {
+      return ['nsenter', `--net=/proc/${pid}/ns/net`];
+    },
+    stop,
+    async restart(whileDown) {
+      await stopDaemon(folder);
+      try {
+        await whileDown?.();
+      } finally {
+        pid = await startDaemon(folder, options);
+      }
+    },
+  };
+}
+
+async function startDaemon(folder: string, options: PrivateEngineOptions): Promise<number | undefined> {
+  const searchPath = [...findEnginePrograms(), process.env['PATH'], '/usr/sbin', '/sbin'].join(delimiter);
   const logPath = join(folder, 'dockerd.log');
   const log = openSync(logPath, 'a');
   const namespaces = ['unshare', '--net', '--uts', '--mount', '--propagation', 'slave'];
@@ -70,17 +99,17 @@ export async function startPrivateEngine(options: PrivateEngineOptions = {}): Pr
   );
   closeSync(log);
   child.unref();
-  const stop = (): Promise<void> => stopPrivateEngine(folder);
-  try {
-    for (const untilMs = Date.now() + START_MS; !(await isAnswering(host)); await sleep(100))
-      if (child.exitCode !== null || Date.now() > untilMs)
-        throw new Error(`the private engine did not start:\n${readFileSync(logPath, 'utf8').slice(-3_000)}`);
-    await copyImages(folder, options.images);
-  } catch (error) {
-    await stop();
-    throw error;
-  }
-  return { host, folder, inNetwork: ['nsenter', `--net=/proc/${child.pid}/ns/net`], stop };
+  for (const untilMs = Date.now() + START_MS; !(await isAnswering(getHost(folder))); await sleep(100))
+    if (child.exitCode !== null || Date.now() > untilMs)
+      throw new Error(`the private engine did not start:\n${readFileSync(logPath, 'utf8').slice(-3_000)}`);
+  return child.pid;
+}
+
+async function stopDaemon(folder: string): Promise<void> {
+  const pid = findRunningPid(folder);
+  if (pid !== null) process.kill(pid, 'SIGTERM');
+  for (const untilMs = Date.now() + STOP_MS; pid !== null && isEngineProcess(pid, folder); await sleep(100))
+    if (Date.now() > untilMs) throw new Error(`the private engine with pid ${pid} did not stop`);
 }
 
 /** Removes the engine's containers, stops it and deletes its data. */
@@ -92,10 +121,7 @@ export async function stopPrivateEngine(folder: string): Promise<void> {
     const containers = await docker('--host', host, 'ps', '--all', '--quiet');
     if (containers.length > 0) await docker('--host', host, 'rm', '--force', ...containers);
   }
-  const pid = findRunningPid(folder);
-  if (pid !== null) process.kill(pid, 'SIGTERM');
-  for (const untilMs = Date.now() + STOP_MS; pid !== null && isEngineProcess(pid, folder); await sleep(100))
-    if (Date.now() > untilMs) throw new Error(`the private engine with pid ${pid} did not stop`);
+  await stopDaemon(folder);
   rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   removeCgroups(basename(folder));
 }
