@@ -246,7 +246,7 @@ async function writeArchive(
       put,
     });
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
-      note(`volume ${key} is stored outside Docker: this archive can only be restored under another stack name`);
+      note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
     const { bytes } = encodeManifest(manifest);
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();

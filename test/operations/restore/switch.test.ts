@@ -271,6 +271,19 @@ describe('the other users of the data', () => {
   });
 });
 
+it('restarts an own container that has an anonymous volume, with its restart policy', async () => {
+  const { world, archive } = await deployShop('rename', {
+    compose: SHOP.replace('[data:/data,', '[/cache, data:/data,'),
+  });
+  const { id } = world.sim.world.container('shop-web-1');
+  await run(world, await plan(world, { archive }));
+  expect([world.sim.world.container('shop-web-1').id, listUsers(world), readDeclared(world)]).toEqual([
+    id,
+    RUNNING,
+    NEW,
+  ]);
+});
+
 describe('a stack on generation names', () => {
   /** A host without exact access leaves the data where it was staged, as earlier versions always did. */
   async function restoreToGeneration() {

@@ -10,7 +10,7 @@ import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { isInOverlay, isStoredOutsideDocker, listVolumesToCreate, measureDiscards } from './discards.ts';
+import { isInOverlay, measureDiscards } from './discards.ts';
 
 export async function describeRestorePlan(
   ctx: OperationContext,
@@ -54,8 +54,6 @@ export async function describeRestorePlan(
       lines.push(
         `volume ${volume.key} is not in the archive: it is created empty and filled by the first boot${plan.restoreJobs.length > 0 ? ` and ${plan.restoreJobs.join(', ')}` : ''}`,
       );
-  for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
-    lines.push(`volume ${key} was stored outside Docker: its data is restored to a local volume`);
   for (const omission of manifest.notCaptured) lines.push(`not in the archive: ${omission}`);
   for (const { scope, key } of plan.vaultKeys) lines.push(`secret ${key} of ${scope} is restored to the vault`);
   const declared = live?.fleet.stacks.get(target);

@@ -1,5 +1,5 @@
 // Finds, stops and brings back the containers that use the data of a switch, whichever project they belong to.
-import { asFault, Fault } from '../../../core/fault.ts';
+import { Fault } from '../../../core/fault.ts';
 import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
@@ -7,6 +7,7 @@ import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { planQuiesce, restartContainers, stopContainers } from '../../backup/stop-and-restart.ts';
 import type { OperationContext } from '../../context.ts';
 
 /** Everything through which a container can reach the data. */
@@ -15,6 +16,8 @@ export interface DataReach {
   /** A mount above `path` counts only up to `within`. Monitoring agents mount the whole host without using the data. */
   readonly paths: readonly { readonly path: string; readonly within: string }[];
 }
+
+const TRANSIENT_CODES = new Set(['ENGINE_UNREACHABLE', 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD']);
 
 export const isActive = ({ state }: ObservedContainer): boolean =>
   state === 'running' || state === 'restarting' || state === 'paused';
@@ -105,44 +108,69 @@ export function toDataUser(container: ObservedContainer): DataUser {
 
 /** Also turns the restart policies off: the engine starts even a stopped `restart: always` container when it boots. */
 export async function stopUsers(
-  { deps: { engine } }: OperationContext,
+  ctx: OperationContext,
   users: readonly ObservedContainer[],
   signal: AbortSignal,
 ): Promise<void> {
+  const { engine, store } = ctx.deps;
   for (const { id, detail } of users)
     if (detail?.resources.restart !== 'no') await engine.setRestartPolicy(id, 'no', signal);
-  for (const user of users.toReversed()) {
-    if (user.state === 'paused') await engine.unpause(user.id, signal);
-    if (isActive(user)) await engine.stop(user.id, signal);
+  for (const { id, state } of users) if (state === 'paused') await engine.unpause(id, signal);
+  const active = users.filter(isActive).toReversed();
+  const stopped = new Set<string>();
+  for (const { id, project, oneOff } of active) {
+    if (!oneOff && !stopped.has(id) && store.applied(project)) {
+      // A deployed stack stops in dependency order, with its `pre_stop` hooks.
+      const own = active.filter((user) => user.project === project && !user.oneOff);
+      const planned = await planQuiesce(ctx, project, new Map(own.map(({ service }) => [service, 'stop'])));
+      const stops = planned.flatMap(({ id }) =>
+        own.some((user) => user.id === id) ? [{ id, how: 'stop' as const }] : [],
+      );
+      await stopContainers(ctx, project, stops, { signal });
+      for (const stop of stops) stopped.add(stop.id);
+    }
+    if (!stopped.has(id)) await engine.stop(id, signal);
   }
 }
 
 /**
  * Returns the users to their recorded state and skips those that no longer exist. Returns the error for each container
- * that the engine refuses, by name. Throws if the engine cannot be reached.
+ * that does not come back, by name. Throws if the engine cannot be reached.
  */
 export async function bringBackUsers(
   ctx: OperationContext,
   users: readonly DataUser[],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, string>> {
-  const { engine } = ctx.deps;
+  const { engine, store } = ctx.deps;
   const failures = new Map<string, string>();
   if (users.length === 0) return failures;
   const { containers } = (await ctx.observer.observe('known')).observed;
-  for (const { id, name, state, restart } of users) {
-    const container = containers.find((candidate) => candidate.id === id);
-    if (!container) continue;
-    try {
-      if (restart !== 'no') await engine.setRestartPolicy(id, restart, signal);
-      if (state !== 'stopped' && !isActive(container)) await engine.start(id, signal);
-      if (state === 'paused' && container.state !== 'paused') await engine.pause(id, signal);
-    } catch (error) {
-      const fault = asFault(error, 'ENGINE_REFUSED');
-      const isTransient = ['ENGINE_UNREACHABLE', 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD'].includes(fault.code);
-      if (isTransient || !(error instanceof Fault)) throw error;
-      failures.set(name, fault.message);
-    }
+  const existing = users.flatMap((user) => {
+    const container = containers.find(({ id }) => id === user.id);
+    return container ? [{ ...user, container }] : [];
+  });
+  const attempt = async (affected: readonly DataUser[], call: () => Promise<unknown>): Promise<void> => {
+    const result = await call().catch((error: unknown) =>
+      error instanceof Fault && !TRANSIENT_CODES.has(error.code) ? error : Promise.reject(error),
+    );
+    if (result instanceof Fault) for (const { name } of affected) failures.set(name, result.message);
+  };
+  for (const user of existing)
+    if (user.restart !== 'no') await attempt([user], () => engine.setRestartPolicy(user.id, user.restart, signal));
+  const due = existing.filter(({ state, container }) => state !== 'stopped' && !isActive(container));
+  // The services of a deployed stack start together, in health order and with their hooks.
+  const groups = Map.groupBy(due, (user) =>
+    !user.container.oneOff && store.applied(user.project) ? user.project : user,
+  );
+  for (const [key, group] of groups) {
+    const stopped = group.map(({ id }) => ({ id, how: 'stop' as const }));
+    await attempt(group, () =>
+      typeof key === 'string' ? restartContainers(ctx, key, stopped, { signal }) : engine.start(key.id, signal),
+    );
   }
+  for (const user of existing)
+    if (user.state === 'paused' && user.container.state !== 'paused' && !failures.has(user.name))
+      await attempt([user], () => engine.pause(user.id, signal));
   return failures;
 }

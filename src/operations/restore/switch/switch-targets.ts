@@ -155,7 +155,7 @@ function defineVolume(project: string, { key, name, hash }: DesiredVolume, defin
 
 /** Returns why the declared volume must not get the restored data, or null if it may. */
 async function findVolumeObstacle(
-  { deps }: OperationContext,
+  { deps, observer }: OperationContext,
   { stack, target }: RestorePlan,
   manifest: Manifest,
   desired: DesiredVolume,
@@ -164,25 +164,33 @@ async function findVolumeObstacle(
 ): Promise<string | null> {
   const { payloads } = requireArchiveTools(deps);
   const { key, name } = desired;
-  const current = deps.store.applied(target)?.desired.volumes.find((volume) => volume.name === name);
+  const current = deps.store
+    .applied(target)
+    ?.desired.volumes.find((volume) => volume.name === name && !volume.external);
   const existing = await payloads.inspectVolume(name, signal);
+  const creator = existing?.labels['com.docker.compose.project'];
   const archived = manifest.volumes.find((volume) => volume.key === key);
   const isOutside = isStoredOutsideDocker({ driver, driverOpts });
   if (isTmpfsVolume({ driverOpts })) return 'a tmpfs volume loses its contents when no container uses it';
   if (current && current.key !== key) return `it now holds the data of volume ${current.key}`;
   if (!current) {
+    const declaring = deps.store
+      .allApplied()
+      .find((other) => other.desired.volumes.some((used) => used.name === name && !used.external));
+    const { containers } = (await observer.observe('known')).observed;
+    // A stack may keep using the volume that it created under a former name.
+    const isClaimed = target !== stack || containers.some((container) => container.project === creator);
     const owner =
-      deps.store
-        .allApplied()
-        .find((other) => other.desired.volumes.some((used) => used.name === name && !used.external))?.stack ??
-      existing?.labels['com.docker.compose.project'] ??
+      declaring?.stack ??
+      (isClaimed ? creator : undefined) ??
       (target !== stack && archived?.name === name ? stack : target);
     if (owner !== target) return `that name belongs to ${owner}`;
     if (isOutside && (target !== stack || !archived || !isStoredOutsideDocker(archived)))
       return 'its driver options point to the data of the original stack';
   }
   const hash = existing?.labels['com.docker.compose.config-hash'] ?? '';
-  if (hash !== '' && !matchesResourceHash(desired, hash)) return 'it exists with another configuration';
+  if (creator === target && hash !== '' && !matchesResourceHash(desired, hash))
+    return 'it exists with another configuration';
   const method = await payloads.findMoveMethod({ kind: 'volume', name }, signal, { isMountedOnDemand: isOutside });
   return typeof method === 'string' ? null : `replacing its contents needs a helper container, and ${method.obstacle}`;
 }
