@@ -272,10 +272,10 @@ describe('the other users of the data', () => {
 });
 
 it('restarts an own container that has an anonymous volume, with its restart policy', async () => {
-  const { world, archive } = await deployShop('rename', {
-    compose: SHOP.replace('[data:/data,', '[/cache, data:/data,'),
-  });
-  const { id } = world.sim.world.container('shop-web-1');
+  const { world, archive } = await deployShop();
+  const { id, spec } = world.sim.world.container('shop-web-1');
+  const { name } = world.sim.world.engine.addVolume('a'.repeat(64), {});
+  Object.assign(spec, { mounts: [...spec.mounts, { kind: 'volume', name, source: '', destination: '/cache' }] });
   await run(world, await plan(world, { archive }));
   expect([world.sim.world.container('shop-web-1').id, listUsers(world), readDeclared(world)]).toEqual([
     id,

@@ -218,7 +218,7 @@ export async function releaseUsers(
   const failures = await bringBackUsers(ctx, users, signal);
   for (const { name, project, state } of users) {
     const failure = failures.get(name);
-    if (failure !== undefined) journal.report(`container ${name}`, `could not be started: ${ctx.deps.redact(failure)}`);
+    if (failure !== undefined) journal.report(`container ${name}`, `did not come back: ${ctx.deps.redact(failure)}`);
     else if (project !== journal.plan.target && state !== 'stopped')
       journal.report(`container ${name}`, 'stopped for the switch and started again');
   }

@@ -2,10 +2,10 @@
 import { Fault } from '../../../core/fault.ts';
 import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
-import { listCurrentLeases } from '../../../state/lease-scope.ts';
-import { acquireLeases } from '../../../state/leases.ts';
+import { isLeaseLost, listCurrentLeases } from '../../../state/lease-scope.ts';
 import type { SwitchLock } from '../../../state/records/data-switch.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { withLeases } from '../../with-leases.ts';
 
 const LEASE_WAIT_MS = 15 * 60_000;
 const LEASE_POLL_MS = 500;
@@ -18,22 +18,15 @@ export async function putSwitchLock(deps: Dependencies, lock: SwitchLock, signal
     state.request.switchLocks.get(lock.restore)?.dependents.includes(stack) === true;
   const needed = lock.dependents.filter((stack) => !isOurs(stack));
   const untilMs = clock.nowMs() + LEASE_WAIT_MS;
-  for (;;) {
-    let release: () => void;
+  for (;;)
     try {
-      ({ release } = acquireLeases(deps, needed, { exclusive: true }));
+      const options = { signal, exclusive: true };
+      return await withLeases(deps, needed, options, async () => state.request.switchLocks.put(lock.restore, lock));
     } catch (error) {
-      if (!(error instanceof Fault) || error.code !== 'LOCK_HELD' || clock.nowMs() >= untilMs) throw error;
+      const isBusy = error instanceof Fault && error.code === 'LOCK_HELD' && !isLeaseLost(error);
+      if (!isBusy || clock.nowMs() >= untilMs) throw error;
       await clock.sleep(LEASE_POLL_MS, signal);
-      continue;
     }
-    try {
-      state.request.switchLocks.put(lock.restore, lock);
-      return;
-    } finally {
-      release();
-    }
-  }
 }
 
 /** Throws LOCK_HELD if the stack mounts partial data. This also covers a stack that only now begins to mount it. */
