@@ -1,6 +1,7 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
 import { encodeManifest } from '../../core/archive/manifest.ts';
+import { markPartial } from '../../core/archive/partial.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -251,17 +252,19 @@ async function writeArchive(
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
-    note(`archive ${archive}`);
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
+    const { partial } = markPartial(manifest);
+    const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack.name}\`` : '';
+    note(`archive ${archive}${suffix}`);
     publishEvent(deps, {
       stack: stack.name,
-      level: 'info',
+      level: partial ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: `archive ${archive}`,
+      message: `archive ${archive}${suffix}`,
       revision: subject.snapshot.revision.commit,
     });
-    return { archive, sizeBytes, payloads: records.length };
+    return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };
   } catch (error) {
     // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
     // quiesced.
