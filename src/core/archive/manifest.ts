@@ -190,6 +190,8 @@ const optionalFields = {
   mounts: Type.Optional(Type.Array(Mount, { maxItems: 100_000 })),
   /** The keys of the external volumes that the stack, being a copy, had replaced with its own. */
   privateVolumes: Type.Optional(Type.Array(Line, { maxItems: 10_000 })),
+  /** The host paths that it had replaced with folders of its own. */
+  privatePaths: Type.Optional(Type.Array(Path, { maxItems: 10_000 })),
   dataCreatedAt: Type.Optional(
     mapOf({ type: 'string' }, Line, 'when the volume or folder of each payload was created, by `KIND NAME`'),
   ),

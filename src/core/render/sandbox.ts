@@ -1,4 +1,5 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
+import { isAnonymousKey } from './private-data.ts';
 import {
   getRawEntries,
   getRawField,
@@ -51,7 +52,11 @@ export function sandboxProject(text: string, projects: readonly string[], direct
     entries: [...rest, { key: 'networks', rawKey: '"networks"', value: { kind: 'object', entries: networks } }],
   };
   project = mapField(project, 'volumes', (all) =>
-    mapEntries(all, (volume) => ({ ...volume, value: object({ name: rawString(`${prefix}_${volume.key}`) }) })),
+    mapEntries(all, (volume) =>
+      isAnonymousKey(volume.key)
+        ? volume
+        : { ...volume, value: object({ name: rawString(`${prefix}_${volume.key}`) }) },
+    ),
   );
   const isInside = (mount: RawValue): boolean => {
     const field = (key: string): string => {

@@ -1,5 +1,6 @@
 // Modifies a resolved project for a restore, clone or drill: different volumes, folders or ports, or full isolation.
 // It edits the output of `docker compose config` as raw JSON, so that the hashes still match Compose's.
+import type { PrivateData } from './private-data.ts';
 import {
   getRawEntries,
   getRawField,
@@ -47,6 +48,8 @@ export interface Variant {
    * the listed projects, which are its sandboxed providers.
    */
   readonly enclosed?: readonly string[];
+  /** Replaces shared and anonymous data with the project's own. */
+  readonly private?: PrivateData;
   /** Overrides the stored generation. */
   readonly generation?: Generation;
 }

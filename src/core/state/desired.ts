@@ -187,6 +187,8 @@ export interface Desired {
   readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */
   readonly overlay?: OverlayMounts;
+  /** For a copy of a stack, the folder that its jobs mount in place of each host path of the original. */
+  readonly privatePaths?: Readonly<Record<string, string>>;
   /** Lets the resolve cache recheck the overlay without Compose. The paths are relative to the repository root. */
   readonly placement?: { readonly sources: readonly MountSource[]; readonly digest: string };
 }

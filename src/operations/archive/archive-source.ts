@@ -118,6 +118,7 @@ export class ArchiveSource implements Source {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
       ...(enclosed ? { enclosed } : {}),
+      ...(synthetic.private ? { private: synthetic.private } : {}),
       ...(generation ? { generation } : {}),
     };
   }

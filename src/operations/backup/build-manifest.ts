@@ -76,6 +76,7 @@ export async function buildManifest(
   });
   const minted = findMintExpressions(deps, snapshot, stack);
   const requested = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.ports;
+  const privateData = deps.state.archive.syntheticCommits.get(snapshot.revision.commit)?.private;
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
@@ -125,6 +126,8 @@ export async function buildManifest(
     }),
     volumes,
     mounts: [...capture.mounts],
+    ...(privateData?.volumes?.length ? { privateVolumes: [...privateData.volumes] } : {}),
+    ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),
     ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double')),
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
     vault: await sealVaultValues(deps, subject, put),

@@ -1,9 +1,11 @@
 // Runs `docker compose config` in a scratch copy of a stack's files, then rewrites, checks and labels the model.
 
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
+import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
+import { withPrivateData } from '../../core/render/private-data.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
@@ -62,9 +64,17 @@ async function runCompose(
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 
+  const relocated = variant.private ? withPrivateData(output, variant.private, scratch.tree) : null;
   const stripped = variant.enclosed
-    ? sandboxProject(output, variant.enclosed, scratch.tree)
-    : withoutPorts(output, variant);
+    ? sandboxProject(relocated ?? output, variant.enclosed, scratch.tree)
+    : (withoutPorts(relocated ?? output, variant) ?? relocated);
+  if (variant.private?.paths?.length) {
+    const paths = variant.private.paths.map((path) => {
+      const inTree = archivedHostPath(path);
+      return [path, resolve(treeDir, variant.generation?.folders[inTree] ?? inTree)] as const;
+    });
+    resolution.desiredFields = { ...resolution.desiredFields, privatePaths: Object.fromEntries(paths) };
+  }
   if (stripped !== null) {
     const ports = buildPortsOverride(output, variant);
     input = { ...input, files: [], text: stripped, isModel: true, overrides: ports === null ? [] : [ports] };

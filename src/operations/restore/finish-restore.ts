@@ -12,6 +12,7 @@ import { isInOverlay } from './plan/discards.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
 import { releaseUsers } from './switch/data-switch.ts';
+import { recordOverlayFiles } from './switch/restored-files.ts';
 
 export async function finishRestore(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { store, state, clock } = journal.ctx.deps;
@@ -21,6 +22,7 @@ export async function finishRestore(journal: RestoreJournal, signal: AbortSignal
   await releaseUsers(journal, signal);
   state.request.switchLocks.delete(id);
   retainReplacedData(journal, nowMs);
+  recordOverlayFiles(journal.ctx.deps, plan);
   await removeSwitchedCopies(journal, signal);
   const live = await readCurrentFleet(journal.ctx).catch(() => null);
   const declared = live?.fleet.stacks.get(target)?.sourceDigest;

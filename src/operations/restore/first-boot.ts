@@ -39,7 +39,20 @@ function buildBootCommit(plan: RestorePlan): SyntheticCommit {
     return createSyntheticFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
   });
   const { ports: _ports, ...synthetic } = plan.made;
-  return { ...synthetic, stack: name, files, isolated: true };
+  return { ...synthetic, ...listBootData(plan), stack: name, files, isolated: true };
+}
+
+/** The first boot must mount the staged copy of shared and anonymous data too, never the live one. */
+function listBootData({ made, volumes, folders }: RestorePlan): Pick<SyntheticCommit, 'private'> {
+  const data = {
+    volumes: [...(made.private?.volumes ?? []), ...volumes.flatMap(({ key, live }) => (live ? key : []))],
+    paths: [
+      ...(made.private?.paths ?? []),
+      ...folders.flatMap(({ kind, payload }) => (kind === 'host' ? payload : [])),
+    ],
+    anonymous: volumes.flatMap(({ anonymous, name }) => (anonymous ? { ...anonymous, name } : [])),
+  };
+  return Object.values(data).some((list) => list.length > 0) ? { private: data } : {};
 }
 
 /** The live stack keeps running meanwhile. The caller must call `removeFirstBoot` afterwards, also on failure. */
@@ -54,7 +67,7 @@ export async function runFirstBoot(
   const tree = getTreeDir(settings.stateDir, plan.target);
   putGeneration(state, name, {
     volumes: plan.generation.volumes,
-    folders: Object.fromEntries(plan.folders.map(({ path, to }) => [path, `${tree}/${to}`])),
+    folders: Object.fromEntries(Object.entries(plan.generation.folders).map(([path, to]) => [path, `${tree}/${to}`])),
   });
   state.stack.secretRedirects.put(name, plan.target);
   const synthetic = buildBootCommit(plan);

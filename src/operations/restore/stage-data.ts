@@ -9,9 +9,10 @@ import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
+import { removeEscapingLinks, stagePath } from './stage-paths.ts';
 
 export async function stageData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const { files, settings } = journal.ctx.deps;
+  const { settings } = journal.ctx.deps;
   const { archives, payloads } = requireArchiveTools(journal.ctx.deps);
   const { target } = journal.plan;
   const { manifest } = await readArchive(archives, journal.plan.archive);
@@ -49,7 +50,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     };
     if (staged.payload === null) await payloads.createVolume(volume, signal);
     else {
-      const expected = findPayload('volume', staged.payload);
+      const expected = findPayload(staged.anonymous ? 'anonymous' : 'volume', staged.payload);
       const open = () => archives.store.readBlob(expected.blob.digest, signal);
       const { notRestored } = await write(open, volume, {
         signal,
@@ -67,18 +68,18 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
     const path = `${tree}/${folder.to}`;
     if (isStaged(path)) continue;
     assertNotLive(journal, folder.to);
-    const expected = findPayload('bind', folder.payload);
-    // Remove the leftovers of an earlier attempt. Nothing else writes to a generation before it is mounted.
-    await removeDataFolder(journal.ctx.deps, path, signal);
-    await files.ensureFolder(path.slice(0, path.lastIndexOf('/')));
-    await write(
-      () => archives.store.readBlob(expected.blob.digest, signal),
-      { kind: 'folder', path, within: tree },
-      { signal, expected, assertOwnership: assertLeasesHeld },
-    );
-    await restoreSealedIn(journal.ctx.deps, journal.plan.made, folder.path, path);
-    markStaged(path, 'folder');
+    const expected = findPayload(folder.kind ?? 'bind', folder.payload);
+    const extract = (staging: string) =>
+      write(
+        () => archives.store.readBlob(expected.blob.digest, signal),
+        { kind: 'folder', path: staging, within: tree },
+        { signal, expected, assertOwnership: assertLeasesHeld },
+      );
+    await stagePath(journal, folder, expected, extract, signal);
+    if (!folder.isFile) await restoreSealedIn(journal.ctx.deps, journal.plan.made, folder.path, path);
+    markStaged(path, folder.isFile ? 'file' : 'folder');
   }
+  await removeEscapingLinks(journal, signal);
 }
 
 /** Protects the folders that the live stack mounts from being overwritten or removed, even by a stale plan. */

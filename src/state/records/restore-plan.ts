@@ -1,5 +1,6 @@
 // The plan of a restore. It is stored and hashed, so its properties must not change.
 import type { Manifest } from '../../core/archive/manifest.ts';
+import type { AnonymousMount } from '../../core/render/private-data.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { ReplacedData } from '../../core/request/discard.ts';
 import type { SyntheticCommit } from './synthetic-commit.ts';
@@ -41,6 +42,10 @@ export interface StagedVolume {
   readonly hash: string;
   readonly driverOpts: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
+  /** Set for an anonymous volume. */
+  readonly anonymous?: AnonymousMount;
+  /** The volume that gets the data, if the restored revision does not declare it as its own. */
+  readonly live?: string;
 }
 
 export interface StagedFolder {
@@ -49,6 +54,11 @@ export interface StagedFolder {
   /** Where the data is staged, relative to the stack's tree. */
   readonly to: string;
   readonly payload: string;
+  /** The kind of the payload. Default: `bind`. */
+  readonly kind?: 'file' | 'host';
+  readonly isFile?: true;
+  /** The other mounts whose data the folder holds, each with its path in the folder. */
+  readonly inner?: Readonly<Record<string, string>>;
 }
 
 /** The plan is stored and hashed, so its properties must not change. It contains no secrets. */

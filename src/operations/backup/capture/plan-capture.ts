@@ -44,12 +44,13 @@ export async function planCapture(
   const locations = [...inVolumes, ...(await selectPaths(input))];
   const captured = locations.flatMap(({ capture }) => capture ?? []);
   const names = locations.map(({ location }) => location);
+  const copied = ctx.deps.source.variant?.(subject.snapshot.revision.commit)?.private;
   const unmatched = [
     ...findUnmatchedGlobs(settings, names),
     ...findUnmatchedInclusions(
       settings,
-      volumes.filter(({ external }) => external).map(({ key }) => key),
-      mounts.map(({ source }) => source),
+      [...volumes.filter(({ external }) => external).map(({ key }) => key), ...(copied?.volumes ?? [])],
+      [...mounts.map(({ source }) => source), ...(copied?.paths ?? [])],
     ),
   ];
   const notCaptured = [

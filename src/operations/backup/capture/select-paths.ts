@@ -3,6 +3,7 @@
 import { basename, dirname, join, relative } from 'node:path';
 import type { Verdict } from '../../../core/archive/coverage.ts';
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
+import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
 import {
   type BackupDataSource,
@@ -53,7 +54,10 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
     const inside = relative(outerPath, hostPath);
     const verdict = await classifyInner(input, mounted, outerPath);
     const prefix = escapeTarGlob(inside);
-    const exclude = listExcludedPaths(input.settings, mounted.location).map((glob) => `${prefix}/${glob}`);
+    const isExcluded = verdict?.status === 'excluded';
+    const exclude = isExcluded
+      ? [prefix]
+      : listExcludedPaths(input.settings, mounted.location).map((glob) => `${prefix}/${glob}`);
     locations.set(outerPath, {
       ...outer,
       capture: { ...outer.capture, exclude: [...outer.capture.exclude, ...exclude] },
@@ -80,6 +84,12 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
   const pinned = [...(resolved.desired.overlay?.paths ?? []), ...readPins(deps.state, stack.name).keys()];
   const inOverlay = pinned.find((path) => overlay !== null && cleanPath(join(overlay, path)) === hostPath);
   if (inOverlay !== undefined) return inRepository('overlay-path', inOverlay);
+  const copies = join(tree, archivedHostPath('/'));
+  // The settings of a copy still name the host path of the original.
+  if (hostPath.startsWith(copies)) {
+    const location = { kind: 'host', name: `/${relative(copies, hostPath)}` } as const;
+    return { type: 'project-path', hostPath, path: relative(tree, hostPath), location, mounts };
+  }
   if (isAtOrBelow(hostPath, tree)) return inRepository('project-path', relative(tree, hostPath));
   return { type: 'host-path', hostPath, path: hostPath, location: { kind: 'host', name: hostPath }, mounts };
 }
@@ -89,10 +99,12 @@ async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPat
   const { deps } = input;
   const { hostPath, location } = mounted;
   if ((await deps.hostFiles.stat(hostPath).catch(() => null))?.kind === 'other') return null;
+  // A cold backup ignores the selection of what the stack owns.
+  const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
+  if (matchesAnyGlob(optOuts, location)) return excluded('excluded', `${location.kind} ${location.name} is excluded`);
   const real = await resolveRealPath(deps, hostPath).catch(() => hostPath);
   if (real === hostPath || isAtOrBelow(real, await resolveRealPath(deps, outerPath)))
     return { status: 'captured', reason: 'in-folder', detail: `in the archive as a part of ${outerPath}` };
-  if (matchesAnyGlob(input.optOuts, location)) return excluded('excluded', `${hostPath} is excluded`);
   return describeLink(mounted, real);
 }
 
@@ -128,7 +140,11 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
     tracked?.isSealed === true || (!isOnHost && subject.resolved.hostFiles.some((file) => file.path === hostPath));
   if (isSealed) return skip({ status: 'captured', reason: 'encrypted', detail: 'in the archive, encrypted' });
   if (tracked && !isWritable) return skip(null);
-  if (isOnHost ? matchesAnyGlob(input.optOuts, location) : !isIncludedInBackup(settings, location))
+  if (
+    isOnHost || location.kind === 'host'
+      ? matchesAnyGlob(input.optOuts, location)
+      : !isIncludedInBackup(settings, location)
+  )
     return skip(excluded('excluded', `${location.kind} ${location.name} is excluded`));
   const exclusion = `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\``;
   if (isOnHost && !isListed) {
@@ -167,7 +183,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
         kind: type === 'host-path' ? 'host' : isFile ? 'file' : 'bind',
         name,
         ...(isFile ? { file: basename(real) } : {}),
-        ...((await isDeclared(input, hostPath)) && name === toPayloadName(path) ? {} : { undeclared: true }),
+        ...((await isDeclared(input, mounted)) && name === path ? {} : { undeclared: true }),
       },
       source: { kind: isFile ? 'file' : 'folder', ...locateSource(input, mounted, real, name) },
       exclude: isFile ? [] : listExcludedPaths(settings, location),
@@ -202,8 +218,9 @@ function locateSource({ deps, subject }: CaptureInput, { type }: MountedPath, re
   return type === 'project-path' ? { path: join(tree, name), within: tree } : { path: real, within: dirname(real) };
 }
 
-async function isDeclared({ subject, signal }: CaptureInput, hostPath: string): Promise<boolean> {
+async function isDeclared({ subject, signal }: CaptureInput, { type, hostPath, path }: MountedPath): Promise<boolean> {
   const { resolved } = subject;
+  if (type === 'overlay-path') return resolved.desired.placement?.sources.some((mount) => mount.path === path) === true;
   return listLiveMounts(resolved.desired, await resolved.modelText(signal), []).some(
     ({ source }) => source === hostPath,
   );

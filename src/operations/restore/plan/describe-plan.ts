@@ -10,7 +10,7 @@ import type { OperationContext } from '../../context.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
-import { isInOverlay, measureDiscards } from './discards.ts';
+import { measureDiscards } from './discards.ts';
 
 export async function describeRestorePlan(
   ctx: OperationContext,
@@ -42,9 +42,7 @@ export async function describeRestorePlan(
     );
     const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
     for (const discard of await measureDiscards(ctx.deps, target, plan.replaced, manifest.madeAtMs, signal))
-      lines.push(
-        `${formatDiscard(discard)}; the old copy is kept${isInOverlay(ctx.deps, discard) ? '' : ` until ${keptUntil}`}`,
-      );
+      lines.push(`${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`);
     for (const volume of current.desired.volumes)
       if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))
         lines.push(`volume ${volume.name} is not in the archive and is left unchanged`);

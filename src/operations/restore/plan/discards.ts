@@ -3,8 +3,10 @@ import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { Generation } from '../../../core/render/variant.ts';
 import type { Discard, ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import { NO_GENERATION, stripGenerationPrefix } from '../../../state/data-generations.ts';
+import { NO_GENERATION } from '../../../state/data-generations.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { isPathPayload, locateLivePath, toTreePath } from './archived-paths.ts';
 
 type ManifestVolume = Manifest['volumes'][number];
 
@@ -18,12 +20,11 @@ export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'd
 export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
   manifest.volumes.filter(
     (volume) =>
-      !volume.external &&
-      (volume.payload !== null ||
-        (manifest.boot.kind === 'double' && volume.payload === null && !isStoredOutsideDocker(volume))),
+      volume.payload !== null ||
+      (manifest.boot.kind === 'double' && !volume.external && !isStoredOutsideDocker(volume)),
   );
 
-export function listReplacedData(
+function listReplacedData(
   deps: Dependencies,
   applied: Applied | null,
   restored: { readonly volumes: readonly string[]; readonly folders: readonly string[] },
@@ -46,16 +47,43 @@ export function listReplacedData(
 export const isInOverlay = ({ settings }: Dependencies, { kind, name }: ReplacedData): boolean =>
   kind === 'folder' && !name.startsWith(`${settings.stateDir}/stacks/`);
 
-/** Uses only the manifest and the stored state, so it needs no restore plan. */
-export const listDataReplacedByArchive = (
+/** Uses only the manifest and the stored state, so it needs no restore plan. It cannot name anonymous volumes. */
+export function listDataReplacedByArchive(
   deps: Dependencies,
   applied: Applied | null,
   manifest: Manifest,
-): readonly ReplacedData[] =>
-  listReplacedData(deps, applied, {
+): readonly ReplacedData[] {
+  const own = listReplacedData(deps, applied, {
     volumes: listVolumesToCreate(manifest).map(({ key }) => key),
-    folders: manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name)),
+    folders: manifest.payloads.filter((payload) => isPathPayload(payload) && payload.kind !== 'host').map(toTreePath),
   });
+  if (applied?.stack !== manifest.stack) return own;
+  return [
+    ...own,
+    ...manifest.volumes.flatMap(({ name, external, payload }) =>
+      external && payload !== null ? { kind: 'volume' as const, name } : [],
+    ),
+    ...manifest.payloads.flatMap(({ kind, name }) => (kind === 'host' ? { kind: 'folder' as const, name } : [])),
+  ];
+}
+
+/** Throws PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow. */
+export async function listReplacedByPlan(
+  deps: Dependencies,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders'>,
+): Promise<readonly ReplacedData[]> {
+  const applied = deps.store.applied(plan.target);
+  if (!applied) return [];
+  const shared = plan.volumes.flatMap(({ live }): ReplacedData[] => (live ? [{ kind: 'volume', name: live }] : []));
+  const folders: string[] = [];
+  for (const folder of plan.folders) {
+    const { isOnHost, path } = await locateLivePath(deps, plan, folder);
+    if (isOnHost) shared.push({ kind: 'folder', name: path });
+    else folders.push(folder.path);
+  }
+  const volumes = plan.volumes.filter(({ live }) => live === undefined).map(({ key }) => key);
+  return [...listReplacedData(deps, applied, { volumes, folders }), ...shared];
+}
 
 export async function measureDiscards(
   { payloads }: Dependencies,

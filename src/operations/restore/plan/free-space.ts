@@ -9,6 +9,7 @@ import { loadBackupSpec } from '../../hooks/backup-spec.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
+import { isPathPayload } from './archived-paths.ts';
 
 export interface PendingRestore {
   readonly manifest: Manifest;
@@ -39,7 +40,7 @@ export async function checkRestoreSpace(
   if (!archives || !payloads) throw new Error('checking free space requires an archive store and volume access');
   const sumPayloadBytes = ({ payloads: records }: Manifest, isFolder: boolean): number =>
     records
-      .filter((payload) => (payload.kind === 'bind') === isFolder)
+      .filter((payload) => isPathPayload(payload) === isFolder)
       .reduce((sum, payload) => sum + payload.plainBytes, 0);
   const needed = new Map<string, SpaceRequirement>();
   const addRequirement = (disk: Disk | null, bytes: number): void => {

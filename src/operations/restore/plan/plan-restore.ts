@@ -3,45 +3,29 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
-import type { Generation } from '../../../core/render/variant.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
-import type { Payloads } from '../../../ports/payloads.ts';
-import {
-  findNewestGeneration,
-  generationFolder,
-  generationVolume,
-  mergeGenerations,
-  rediscoverGeneration,
-  stripGenerationPrefix,
-  toRetainedVolumeName,
-} from '../../../state/data-generations.ts';
-import type {
-  RestoreOverrides,
-  RestorePlan,
-  RestoreRequest,
-  StagedFolder,
-  StagedVolume,
-} from '../../../state/records/restore-plan.ts';
+import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
+import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { markAffectedArchives } from '../../archive/verification-records.ts';
-import { listDataMounts } from '../../backup/data-locations.ts';
-import { describeOverlayRestore } from '../../backup/host-mounts.ts';
 import { listQuiescedStacks } from '../../backup/quiesce.ts';
 import { OperationContext } from '../../context.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
-import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
-import { isStoredOutsideDocker, isTmpfsVolume, listReplacedData, listVolumesToCreate } from './discards.ts';
+import { isStoredOutsideDocker, isTmpfsVolume, listReplacedByPlan } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
+import { allocateStaging, matchStaging, toGeneration } from './plan-staging.ts';
+import { describePrivateData, listSharedData } from './private-data.ts';
 import type { RestorePlanResult } from './restore-plan.ts';
 import { findSharedDataConflict } from './shared-data.ts';
 import { checkSwitch } from './switch-checks.ts';
@@ -65,7 +49,7 @@ export async function planRestore(
   stopped: readonly Applied[] = [],
 ): Promise<RestorePlanResult> {
   const { deps } = ctx;
-  const { archives, payloads } = requireArchiveTools(deps);
+  const { archives } = requireArchiveTools(deps);
   const { store, state } = deps;
   const target = request.target ?? request.stack;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
@@ -124,18 +108,8 @@ export async function planRestore(
 
   const applied = store.applied(target);
   rediscoverGeneration(state, target, getTreeDir(deps.settings.stateDir, target), await ctx.observer.observe('known'));
-  const staged = await allocateGeneration(
-    deps,
-    payloads,
-    manifest,
-    target,
-    findNewestGeneration(deps.state, target),
-    signal,
-  );
-  const generation: Generation = {
-    volumes: Object.fromEntries(staged.volumes.map(({ key, name }) => [key, name])),
-    folders: Object.fromEntries(staged.folders.map(({ path, to }) => [path, to])),
-  };
+  const staged = await allocateStaging(ctx, manifest, target, synthetic.private, signal);
+  const generation = toGeneration({ ...staged, volumes: staged.volumes.filter(({ live }) => live === undefined) });
   const planSource = new ArchiveSource(deps, archives.store);
   const commit = planSource.addPlannedCommit(
     synthetic,
@@ -182,7 +156,7 @@ export async function planRestore(
   for (const other of others) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
-      : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices);
+      : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices, listSharedData(manifest));
     if (why !== null) return { kind: 'wait', why };
   }
   // The approvers signed for a safety archive, but only a stack with applied state can be backed up.
@@ -202,25 +176,13 @@ export async function planRestore(
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
     return ports.length === 1 && ports[0]?.published === port;
   });
-  const volumes: StagedVolume[] = [];
-  for (const volume of staged.volumes) {
-    const declared = desired.volumes.find(({ key }) => key === volume.key);
-    if (declared && !declared.external) volumes.push({ ...volume, hash: declared.hash });
-    else if (volume.payload !== null && !mayChangeMounts(request))
-      throw unmountedPayloadFault('volume', volume.payload);
-    else lines.push(`skipping archived volume ${volume.key}: the stack does not mount it`);
-  }
+  const {
+    volumes,
+    folders,
+    lines: skipped,
+  } = await matchStaging(planCtx, staged, manifest, evaluated, request, signal);
+  lines.push(...skipped);
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
-  const model = await evaluated.resolved.modelText(signal);
-  const mounted = new Set(
-    listDataMounts(deps.settings.stateDir, evaluated.stack, model).folders.map(({ path }) => path),
-  );
-  const folders: StagedFolder[] = [];
-  for (const folder of staged.folders) {
-    if (mounted.has(folder.to)) folders.push(folder);
-    else if (!mayChangeMounts(request)) throw unmountedPayloadFault('bind', folder.payload);
-    else lines.push(`skipping archived folder ${folder.path}: the stack does not mount it`);
-  }
   await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
   const plan: RestorePlan = {
     archive: id,
@@ -235,14 +197,8 @@ export async function planRestore(
     restoreJobs: [...manifest.restoreJobs],
     volumes,
     folders,
-    generation: {
-      volumes: Object.fromEntries(volumes.map(({ key, name }) => [key, name])),
-      folders: Object.fromEntries(folders.map(({ path, to }) => [path, to])),
-    },
-    replaced: listReplacedData(deps, applied, {
-      volumes: Object.keys(generation.volumes),
-      folders: folders.map(({ path }) => path),
-    }),
+    generation: toGeneration({ volumes, folders }),
+    replaced: await listReplacedByPlan(deps, { target, made: synthetic, folders, volumes: staged.volumes }),
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
@@ -253,27 +209,13 @@ export async function planRestore(
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
-    ...describeOverlayRestore(
-      deps,
-      target,
-      folders.map(({ path }) => path),
-    ),
+    ...describePrivateData(synthetic.private, target),
     ...describeImageChanges(evaluated, manifest),
     ...switching.lines,
     ...lines,
   ];
   return { kind: 'plan', plan: { ...plan, lines: description }, desired };
 }
-
-/** These overrides may change the mounts, so the plan reports an unmounted payload instead of rejecting it. */
-const mayChangeMounts = ({ vars = {}, integrate = {}, skipIntegration = [] }: RestoreOverrides): boolean =>
-  Object.keys(vars).length + Object.keys(integrate).length + skipIntegration.length > 0;
-
-/** Skipping such a payload silently would let the operator believe that it was restored. */
-const unmountedPayloadFault = (kind: 'volume' | 'bind', name: string): Fault =>
-  new Fault('ARCHIVE_INVALID', `cannot restore ${kind} payload ${JSON.stringify(name)}: no service mounts it`, {
-    data: { payload: name },
-  });
 
 /**
  * A first boot rebuilds volumes that have no payload. If the manifest does not list them, it could mount the live ones.
@@ -289,49 +231,4 @@ function rejectUnlistedVolumes(manifest: Manifest, declared: readonly DesiredVol
       `cannot tell whether the first boot must rebuild volume ${unlisted.key}: the archive has neither its data nor a \`volumes\` field`,
       { data: { volume: unlisted.key } },
     );
-}
-
-/** Picks unused names for the staged volumes and folders, in a generation newer than the stack's other data. */
-async function allocateGeneration(
-  { files, settings }: OperationContext['deps'],
-  payloads: Payloads,
-  manifest: Manifest,
-  target: string,
-  newestNumber: number,
-  signal: AbortSignal,
-) {
-  const volumes = listVolumesToCreate(manifest);
-  const tree = getTreeDir(settings.stateDir, target);
-  const binds = manifest.payloads.filter(({ kind }) => kind === 'bind').map(({ name }) => stripGenerationPrefix(name));
-  let number = newestNumber + 1;
-  for (; ; number++) {
-    // Staging empties its folder, which may hold the data of a restore that a lost database no longer lists.
-    const existing = await Promise.all(binds.map((path) => files.exists(`${tree}/${generationFolder(number, path)}`)));
-    if (existing.includes(true)) continue;
-    if (await files.exists(`${getRetainedDir(settings.stateDir, target)}/generation-${number}`)) continue;
-    const found = await Promise.all(
-      volumes
-        .map((volume) => generationVolume(target, volume.key, number))
-        .flatMap((name) => [name, toRetainedVolumeName(name)])
-        .map((name) => payloads.inspectVolume(name, signal)),
-    );
-    if (found.every((volume) => volume === null)) break;
-  }
-  return {
-    volumes: volumes.map((volume) => ({
-      key: volume.key,
-      name: generationVolume(target, volume.key, number),
-      payload: volume.payload,
-      driverOpts: isStoredOutsideDocker(volume) ? {} : { ...volume.driverOpts },
-      labels: Object.fromEntries(
-        Object.entries(volume.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
-      ),
-    })),
-    folders: manifest.payloads
-      .filter((payload) => payload.kind === 'bind')
-      .map((payload) => {
-        const path = stripGenerationPrefix(payload.name);
-        return { path, to: generationFolder(number, path), payload: payload.name };
-      }),
-  };
 }

@@ -1,18 +1,19 @@
 // Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
+
+import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
+import type { PrivateData } from '../../../core/render/private-data.ts';
+import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { ContainerState } from '../../../core/state/observed.ts';
 import type { OperationContext } from '../../context.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 
-/** System paths that are often mounted without `:ro` but hold no service data. */
-const SYSTEM_PATHS = /^\/(?:dev|proc|sys|run|var\/run|etc\/localtime|etc\/timezone)(?:\/|$)|\.sock$/;
-
 const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
 
 /**
- * External volumes and host folders are not archived, so a second instance mounts the originals. Returns a reason to
+ * A second instance mounts the original of each external volume and host path that is not `archived`. Returns a reason to
  * wait if `second` would write to one that the running stack `live` mounts. `devices` lists the volumes of `live` whose
  * device `second` mounts under another name.
  */
@@ -22,10 +23,12 @@ export async function findSharedDataConflict(
   second: Resolved,
   signal: AbortSignal,
   devices: readonly string[] = [],
+  archived: Pick<PrivateData, 'volumes' | 'paths'> = {},
 ): Promise<string | null> {
   const home = `${getStacksDir(ctx.deps.settings.stateDir)}/`;
   const writable = listDeclaredMounts(await second.modelText(signal)).flatMap(({ type, source, isReadOnly }) => {
-    if (isReadOnly) return [];
+    if (isReadOnly || archived.volumes?.includes(source) || archived.paths?.some((path) => isWithin(source, path)))
+      return [];
     if (type === 'bind') return source.startsWith(home) || SYSTEM_PATHS.test(source) ? [] : [source];
     return second.desired.volumes.filter(({ key, external }) => external && key === source).map(({ name }) => name);
   });

@@ -18,6 +18,7 @@ import type { OperationContext } from '../../context.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 import { mergePortOverrides } from './overrides.ts';
+import { planPrivateData } from './private-data.ts';
 
 export interface SyntheticStackInput {
   readonly ctx: OperationContext;
@@ -85,6 +86,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
   );
   const { enclosed } = overrides;
+  const privateData = await planPrivateData(input.ctx, input.archive, manifest, target, input.signal);
   const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
   const synthetic: SyntheticCommit = {
     archive: input.archive,
@@ -94,6 +96,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     files: [...byPath.values()].sort((a, b) => (a.path < b.path ? -1 : 1)),
     ...(Object.keys(ports).length > 0 ? { ports } : {}),
     ...(enclosed ? { enclosed: [...enclosed] } : {}),
+    ...(privateData ? { private: privateData } : {}),
     ...(overrides.images === 'current' ? { images: 'current' as const } : {}),
     ...collectMintExpressions(manifest, overrides),
   };

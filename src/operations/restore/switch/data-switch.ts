@@ -23,6 +23,7 @@ import {
   stopUsers,
   toDataUser,
 } from './data-users.ts';
+import { listDeletedFiles, resetPins } from './restored-files.ts';
 import { putSwitchLock } from './switch-lock.ts';
 import { listSwitchTargets } from './switch-targets.ts';
 
@@ -47,7 +48,13 @@ export async function switchData(journal: RestoreJournal, signal: AbortSignal): 
   await stopDataUsers(journal, signal);
   await runMoves(journal, 'moves', signal);
   await assertUnused(journal, signal);
-  putFileRecords(journal, {});
+  const { ctx, plan } = journal;
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, plan.archive);
+  putFileRecords(
+    journal,
+    await listDeletedFiles(ctx.deps, plan, manifest, (path) => isSwitched(journal, targets, path)),
+  );
+  resetPins(ctx.deps, plan);
   await removeOwnUsers(journal, signal);
   limitLock(journal, () => true);
   return getSwitch(journal);

@@ -1,7 +1,7 @@
 // Decides where each staged volume and folder goes: under its declared name, unless that would harm other data.
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
-import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import { describeDeclaredVolume, type Generation } from '../../../core/render/variant.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
@@ -9,13 +9,14 @@ import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
 import type { SwitchTarget } from '../../../state/records/data-switch.ts';
-import type { RestorePlan, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
+import type { RestorePlan, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { readPins } from '../../overlay/pins.ts';
 import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
+import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
 import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
+import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
 export interface SwitchPlan {
   /** A folder comes before the targets inside it. */
@@ -77,6 +78,16 @@ export async function listSwitchTargets(
   const [volumes, folders, declared] = [{ ...staged.volumes }, { ...staged.folders }, { ...staged.declared }];
 
   for (const volume of plan.volumes) {
+    if (volume.live !== undefined || volume.anonymous) {
+      const placed = await placeUndeclaredVolume(ctx, plan, manifest, volume, signal);
+      if (placed.obstacle !== undefined) {
+        lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${volume.live}: ${placed.obstacle}`);
+        continue;
+      }
+      if (placed.create) targets.push(toVolumeTarget(volume, placed.create));
+      delete volumes[volume.key];
+      continue;
+    }
     const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
     if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
     const create = defineVolume(plan.target, desired, definitions[volume.key] ?? {});
@@ -94,29 +105,32 @@ export async function listSwitchTargets(
 
   const tree = getTreeDir(deps.settings.stateDir, plan.target);
   const isTracked = (path: string): boolean => stack.files.some((file) => file.path === path);
-  const otherMounts = listDeclaredMounts(model)
-    .filter(({ type, source }) => type === 'bind' && source.startsWith(`${tree}/`))
-    .map(({ source, isReadOnly }) => ({ path: source.slice(tree.length + 1), isReadOnly }))
-    .filter(({ path }) => !isTracked(path));
+  const otherMounts = listMountedPaths(deps, plan.target, model).filter(({ path }) => !isTracked(path));
   for (const folder of listOutermost(plan.folders)) {
-    const live = { kind: 'folder', path: `${tree}/${folder.path}`, within: tree } as const;
-    const obstacle = await findFolderObstacle(deps, plan.target, folder, live, signal);
+    const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
+    const obstacle = await findFolderObstacle(deps, live, signal);
     if (obstacle !== null) {
-      lines.push(`folder ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
+      // Only a mount inside the repository can be pointed to the staged copy.
+      if (isOnHost) throw new Fault('PAYLOAD_NO_WAY', `cannot restore ${live.path}: ${obstacle}`);
+      lines.push(`${live.kind} ${folder.path} is restored to ${tree}/${folder.to}: ${obstacle}`);
       continue;
     }
-    for (const { path } of plan.folders) if (isWithin(path, folder.path)) delete folders[path];
+    for (const { path, inner = {} } of plan.folders)
+      if (isWithin(path, folder.path)) for (const mount of [path, ...Object.keys(inner)]) delete folders[mount];
     // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
     const keeps: { path: string }[] = [];
     for (const { path, isReadOnly } of otherMounts) {
-      if (!path.startsWith(`${folder.path}/`)) continue;
+      if (!path.startsWith(`${folder.path}/`) || Object.hasOwn(folder.inner ?? {}, path)) continue;
       const inner = path.slice(folder.path.length + 1);
       if (!isReadOnly || !(await deps.files.exists(`${tree}/${folder.to}/${inner}`))) keeps.push({ path: inner });
     }
+    // The operator's own env and secret files stay as they are.
+    for (const { path, sealed } of live.within === tree ? [] : plan.made.files)
+      if (sealed && path.startsWith(`${folder.path}/`)) keeps.push({ path: path.slice(folder.path.length + 1) });
     targets.push({
       live,
-      staged: { kind: 'folder', path: `${tree}/${folder.to}`, within: tree },
-      retained: retainedPath(deps, plan, folder.to),
+      staged: { kind: live.kind, path: `${tree}/${folder.to}`, within: tree },
+      retained: retainedPath(deps, plan, folder.to, live.kind),
       keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
     });
   }
@@ -197,12 +211,10 @@ async function findVolumeObstacle(
 
 async function findFolderObstacle(
   deps: Dependencies,
-  stack: string,
-  { path }: StagedFolder,
-  live: DataLocation,
+  live: Exclude<DataLocation, { kind: 'volume' }>,
   signal: AbortSignal,
 ): Promise<string | null> {
-  if (readPins(deps.state, stack).has(path)) return 'the folder in the overlay is left untouched';
+  if (isWithin(deps.settings.stateDir, live.path)) return `${live.path} holds the state directory`;
   const method = await requireArchiveTools(deps).payloads.findMoveMethod(live, signal);
   return typeof method === 'string' ? null : method.obstacle;
 }

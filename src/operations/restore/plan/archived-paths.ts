@@ -1,0 +1,135 @@
+// Maps the archived folders and files to the places that a restore writes them to.
+import { dirname, join, relative } from 'node:path';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { Fault } from '../../../core/fault.ts';
+import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
+import { isWithin } from '../../../core/state/bind-mounts.ts';
+import type { DataLocation } from '../../../ports/data-mover.ts';
+import { stripGenerationPrefix } from '../../../state/data-generations.ts';
+import type { RestorePlan, StagedFolder } from '../../../state/records/restore-plan.ts';
+import { escapeTarGlob } from '../../backup/capture/data-location.ts';
+import { findHostPathObstacle, resolveRealPath } from '../../backup/capture/host-roots.ts';
+import { cleanPath, unescapeDollars } from '../../backup/capture/live-mounts.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { followTrackedLinks, type ResolvedStack } from '../../mounted-files/stack-mounts.ts';
+import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
+import { readPins } from '../../overlay/pins.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
+
+/** Older manifests allow a `file` payload without a `file` field, which no version wrote or restored. */
+export const isPathPayload = ({ kind, file }: PayloadRecord): boolean =>
+  kind === 'bind' || kind === 'host' || (kind === 'file' && file !== undefined);
+
+/** The path in a stack's tree that stands for the payload. */
+export const toTreePath = ({ kind, name }: PayloadRecord): string =>
+  kind === 'host' ? archivedHostPath(name) : stripGenerationPrefix(name);
+
+export function findFolderPayload({ payloads }: Manifest, { kind, payload }: StagedFolder): PayloadRecord {
+  const found = payloads.find((candidate) => candidate.kind === (kind ?? 'bind') && candidate.name === payload);
+  if (!found) throw new Error(`payload ${payload} is in the plan but not in the archive`);
+  return found;
+}
+
+/** Lists the bind mounts of a model by the path in the stack's tree that stands for each. */
+export function listMountedPaths(
+  { settings, hostFiles: { overlay }, state }: Dependencies,
+  stack: string,
+  model: string,
+): readonly { readonly path: string; readonly isReadOnly: boolean }[] {
+  const tree = getTreeDir(settings.stateDir, stack);
+  const pinned = [...readPins(state, stack).keys()];
+  const toPath = (source: string): string => {
+    if (isWithin(source, tree)) return relative(tree, source);
+    const path = pinned.find((other) => overlay !== null && cleanPath(join(overlay, other)) === source);
+    if (path === undefined) return archivedHostPath(source);
+    return leavesRepository(path) ? toOutsidePath(path) : path;
+  };
+  return listDeclaredMounts(model)
+    .filter(({ type }) => type === 'bind')
+    .map(({ source, isReadOnly }) => ({ path: toPath(cleanPath(unescapeDollars(source))), isReadOnly }));
+}
+
+/**
+ * Finds the other mounts whose data the folder's payload holds: those inside it, and those that reach it through a
+ * committed link. A first boot and a drill must find them in the staged copy too.
+ */
+export async function withInnerMounts(
+  deps: Dependencies,
+  { stack }: ResolvedStack,
+  model: string,
+  manifest: Manifest,
+  folder: StagedFolder,
+): Promise<StagedFolder> {
+  // Older archives have a payload for each mounted folder.
+  if (manifest.version < 4) return folder;
+  const tree = getTreeDir(deps.settings.stateDir, stack.name);
+  const { exclude = [] } = findFolderPayload(manifest, folder);
+  const paths = listMountedPaths(deps, stack.name, model).map(({ path }) => stripGenerationPrefix(path));
+  const mounts = paths.map((path) => ({ source: join(tree, path), target: path, readOnly: false }));
+  const [followed = []] = await followTrackedLinks(deps.source, stack, tree, [mounts]);
+  const inner = followed.flatMap(({ source, target: path }) => {
+    const inside = relative(join(tree, folder.path), source ?? '');
+    const isHeld = !leavesRepository(inside) && path !== folder.path && !exclude.includes(escapeTarGlob(inside));
+    return isHeld ? [[path, inside] as const] : [];
+  });
+  return inner.length === 0 ? folder : { ...folder, inner: Object.fromEntries(inner) };
+}
+
+/** Maps every mount of the restored folders to its staged copy. */
+export const listStagedMounts = (folders: readonly StagedFolder[]): Record<string, string> =>
+  Object.fromEntries(
+    folders.flatMap(({ path, to, inner = {} }) => [
+      [path, to],
+      ...Object.entries(inner).map(([mount, inside]) => [mount, join(to, inside)]),
+    ]),
+  );
+
+/**
+ * Returns the declared place of a staged folder or file: on the host, in the overlay or in the stack's tree. Throws
+ * PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow.
+ */
+export async function locateLivePath(
+  deps: Dependencies,
+  { target, made }: Pick<RestorePlan, 'target' | 'made'>,
+  folder: StagedFolder,
+): Promise<Exclude<DataLocation, { kind: 'volume' }> & { readonly isOnHost: boolean }> {
+  const kind = folder.isFile ? 'file' : 'folder';
+  const tree = getTreeDir(deps.settings.stateDir, target);
+  const isShared = folder.kind === 'host' && !made.private?.paths?.includes(folder.payload);
+  const inOverlay = isShared ? null : await findOverlayPath(deps, target, folder.path);
+  const declared = isShared ? folder.payload : inOverlay?.location;
+  if (declared === undefined) {
+    const path = `${tree}/${folder.path}`;
+    return { kind, path, within: tree, isOnHost: false };
+  }
+  const path = await resolveRealPath(deps, declared);
+  const isOnHost = !inOverlay || leavesRepository(inOverlay.path);
+  const obstacle = isOnHost ? await findHostPathObstacle(deps, path) : null;
+  if (obstacle)
+    throw new Fault(
+      'PAYLOAD_NO_WAY',
+      `cannot restore ${declared}: ${path === declared ? 'it' : path} ${obstacle.detail}`,
+      {
+        data: {
+          path: declared,
+          reason: obstacle.reason,
+          cure: `${obstacle.help}, or restore under another name with --target`,
+        },
+      },
+    );
+  return { kind, path, within: dirname(path), isOnHost };
+}
+
+/** A pin without a folder means that the operator has moved the data to the state directory. */
+async function findOverlayPath({ state, store, hostFiles }: Dependencies, stack: string, treePath: string) {
+  if (hostFiles.overlay === null) return null;
+  for (const path of readPins(state, stack).keys()) {
+    if ((leavesRepository(path) ? toOutsidePath(path) : path) !== treePath) continue;
+    const location = join(hostFiles.overlay, path);
+    const isMounted = store.applied(stack)?.desired.overlay?.paths.includes(path);
+    return isMounted || (await hostFiles.stat(location)) ? { path, location } : null;
+  }
+  return null;
+}

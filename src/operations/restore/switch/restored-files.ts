@@ -1,0 +1,71 @@
+// Updates what Windlass knows about the files in the folders that a restore has replaced.
+import { join } from 'node:path';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { matchGlob } from '../../../core/spec/glob.ts';
+import { isWithin } from '../../../core/state/bind-mounts.ts';
+import { formatUnownedLine } from '../../../core/state/file-record.ts';
+import type { Written } from '../../../ports/files.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { readPins } from '../../overlay/pins.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
+import { findFolderPayload } from '../plan/archived-paths.ts';
+
+/**
+ * Returns records for the tracked files that a service had deleted before the backup. Without one, the deploy would
+ * write such a file again, such as an installer that removes itself.
+ */
+export async function listDeletedFiles(
+  { files, settings }: Dependencies,
+  plan: RestorePlan,
+  manifest: Manifest,
+  isSwitched: (path: string) => boolean,
+): Promise<Written> {
+  // An older archive does not record which paths it left out.
+  if (manifest.version < 4) return {};
+  const tree = getTreeDir(settings.stateDir, plan.target);
+  const records: Record<string, string> = {};
+  for (const folder of plan.folders) {
+    const { exclude = [] } = findFolderPayload(manifest, folder);
+    for (const file of listArchivedFiles(plan)) {
+      if (!file.path.startsWith(`${folder.path}/`) || !isSwitched(file.path)) continue;
+      if (exclude.some((glob) => excludes(glob, file.path.slice(folder.path.length + 1)))) continue;
+      // The deploy decides about a file that cannot be checked.
+      if (!(await files.exists(join(tree, file.path)).catch(() => true))) records[file.path] = formatUnownedLine(file);
+    }
+  }
+  return records;
+}
+
+/** The other files of the commit come from the host, belong to providers, or were generated for the restore. */
+const listArchivedFiles = ({ made }: RestorePlan) => made.files.filter(({ blob, sealed }) => blob && !sealed);
+
+/** In tar's globs, a wildcard also matches a leading dot. */
+const excludes = (glob: string, path: string): boolean =>
+  matchGlob(`${glob}/**`.replace(/(^|\/)\.(?!\/)/g, '$1_'), path.replace(/(^|\/)\./g, '$1_'));
+
+const isRestored = ({ folders }: RestorePlan, path: string): boolean =>
+  folders.some((folder) => isWithin(path, folder.path));
+
+/** A replaced overlay folder has a new inode. If it is empty, it would look like the mount point of a missing disk. */
+export function resetPins({ state }: Dependencies, plan: RestorePlan): void {
+  const pins = [...readPins(state, plan.target)];
+  if (pins.length > 0)
+    state.stack.overlayPins.put(
+      plan.target,
+      pins.map(([path, pin]) => [path, isRestored(plan, path) ? { ...pin, inode: '' } : pin]),
+    );
+}
+
+/** Tells the next deploy from git that the overlay has the archived version of its tracked files. */
+export function recordOverlayFiles({ state, store }: Dependencies, plan: RestorePlan): void {
+  const record = state.stack.overlayFiles.get(plan.target);
+  const mounted = store.applied(plan.target)?.desired.overlay?.paths ?? [];
+  if (!record) return;
+  const isReplaced = (path: string): boolean => isRestored(plan, path) && mounted.some((used) => isWithin(path, used));
+  const written = Object.fromEntries([
+    ...Object.entries(record.written).filter(([path]) => !isReplaced(path)),
+    ...listArchivedFiles(plan).flatMap((file) => (isReplaced(file.path) ? [[file.path, formatUnownedLine(file)]] : [])),
+  ]);
+  state.stack.overlayFiles.put(plan.target, { ...record, written });
+}
