@@ -33,6 +33,8 @@ export interface DataMover {
    * file system refuses, for example between two disks.
    */
   renameData(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<boolean>;
+  /** Whether two volumes or folders hold the same files, with the same owners and attributes. */
+  hasSameData(first: DataLocation, second: DataLocation, signal: AbortSignal): Promise<boolean>;
   /** Copies into the cleared location `to`, with owners and attributes, then flushes and verifies the copy. */
   copyData(from: DataLocation, to: DataLocation, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<void>;
 }

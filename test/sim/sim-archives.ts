@@ -100,6 +100,7 @@ export class SimArchives {
       clearData: refuse,
       removePath: refuse,
       renameData: refuse,
+      hasSameData: refuse,
       copyData: refuse,
       createVolume: refuse,
       removeVolume: refuse,

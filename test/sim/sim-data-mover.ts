@@ -9,6 +9,7 @@ export class SimDataMover {
   method: MoveMethod | 'refused' | 'none' = 'rename';
   /** The volumes whose directory has been renamed away. */
   readonly renamedAway = new Set<string>();
+  readonly readOnly = new Set<string>();
   readonly #data: Map<string, string>;
   readonly #exists: (volume: string) => boolean;
 
@@ -20,6 +21,7 @@ export class SimDataMover {
   /** `halfway` is called in the middle of each copy, and may throw. */
   open(halfway: () => void): DataMover {
     const data = this.#data;
+    const { readOnly } = this;
     const findContents: DataMover['findContents'] = async (location) => {
       if (location.kind !== 'volume') {
         if (!existsSync(location.path)) return 'missing';
@@ -63,11 +65,14 @@ export class SimDataMover {
             : 'rename',
       findContents,
       async clearData(location) {
+        if (location.kind === 'volume' && readOnly.has(location.name)) throw new Fault('PAYLOAD_FAILED', 'read-only');
         if (location.kind === 'volume') data.delete(location.name);
         else if (location.kind === 'file') rmSync(location.path, { recursive: true, force: true });
         else if (existsSync(location.path))
           for (const name of readdirSync(location.path)) rmSync(join(location.path, name), { recursive: true });
       },
+      hasSameData: async (first, second) =>
+        first.kind === 'volume' && second.kind === 'volume' && data.get(first.name) === data.get(second.name),
       removePath: async ({ path }) => rmSync(path, { recursive: true, force: true }),
       renameData: async (from, to, signal) => {
         if (this.method === 'refused') return false;

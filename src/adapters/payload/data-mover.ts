@@ -36,6 +36,13 @@ const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 /** These mean that the paths are on different mounts, or that only root may rename them. */
 const RENAME_REFUSALS = new Set(['EXDEV', 'EBUSY', 'EACCES', 'EPERM']);
 
+const READ_ALL = { exclude: [], allowChanging: false, onNotCaptured: () => {} };
+
+type TreeMeasure = ReturnType<TarMeter['end']>;
+
+const isSameTree = (first: TreeMeasure, second: TreeMeasure): boolean =>
+  first.plainDigest === second.plainDigest || first.summary.fingerprint?.exact === second.summary.fingerprint?.exact;
+
 const getErrorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 const isDenied = (error: unknown): boolean => ['EACCES', 'EPERM'].includes(getErrorCode(error));
 
@@ -113,6 +120,18 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     await (await requireHelper(location, signal)).clear(await locate(location, signal), signal);
   }
 
+  async function measureTree(
+    location: DataLocation,
+    signal: AbortSignal,
+    onBytes?: (bytes: number) => void,
+  ): Promise<TreeMeasure> {
+    const found = await locate(location, signal);
+    const transport = await selectTransport(location, found, signal);
+    const meter = new TarMeter({ fingerprint: true });
+    for await (const _ of meter.through(transport.read(found, { ...READ_ALL, signal }), onBytes));
+    return meter.end();
+  }
+
   async function copyTree(
     from: DataLocation,
     to: DataLocation,
@@ -124,19 +143,15 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     const [source, target] = [await locate(from, signal), await locate(to, signal)];
     const reader = await selectTransport(from, source, signal);
     const writer = await selectTransport(to, target, signal);
-    const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
-    const [original, copy] = [new TarMeter({ fingerprint: true }), new TarMeter({ fingerprint: true })];
-    const tar = original.through(reader.read(source, options), (bytes) => onProgress?.('copying', bytes, null));
+    const original = new TarMeter({ fingerprint: true });
+    const tar = original.through(reader.read(source, { ...READ_ALL, signal }), (bytes) =>
+      onProgress?.('copying', bytes, null),
+    );
     await writer.write(target, tar, { signal, root: null, hasTrustedAttributes: true });
     if (writer.kind !== 'host-path') await (await requireHelper(to, signal)).flush(target, signal);
     const expected = original.end();
     const onVerified = (bytes: number) => onProgress?.('verifying', bytes, expected.plainBytes);
-    for await (const _ of copy.through(writer.read(target, options), onVerified));
-    const found = copy.end();
-    if (
-      expected.plainDigest !== found.plainDigest &&
-      expected.summary.fingerprint?.exact !== found.summary.fingerprint?.exact
-    )
+    if (!isSameTree(expected, await measureTree(to, signal, onVerified)))
       throw new Fault(
         'PAYLOAD_UNVERIFIED',
         `verification failed: the copy of ${describeLocation(from)} in ${describeLocation(to)} differs from it`,
@@ -209,6 +224,8 @@ export function openDataMover(options: DataMoverOptions): DataMover {
       fsyncDirectory(dirname(source));
       return true;
     },
+    hasSameData: async (first, second, signal) =>
+      isSameTree(await measureTree(first, signal), await measureTree(second, signal)),
     async copyData(from, to, signal, onProgress) {
       const path = await findHostPath(from, signal);
       const isFolder = path === null || (await lstat(path)).isDirectory();

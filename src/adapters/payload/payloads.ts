@@ -400,6 +400,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     clearData: (location, signal) => withFaults(mover.clearData(location, signal), signal),
     removePath: (location, signal) => withFaults(mover.removePath(location, signal), signal),
     renameData: (from, to, signal) => withFaults(mover.renameData(from, to, signal), signal),
+    hasSameData: (first, second, signal) => withFaults(mover.hasSameData(first, second, signal), signal),
     copyData: (from, to, signal, onProgress) => withFaults(mover.copyData(from, to, signal, onProgress), signal),
     createVolume: (volume, signal) => volumes.create(volume, signal),
     removeVolume: (name, signal) => volumes.remove(name, signal),

@@ -638,6 +638,7 @@ it('restores a stopped stack with a missing volume and folder, after archiving t
   store.putHold('shop', { kind: 'stopped', reason: '', sinceMs: 0, untilMs: 0, service: '' });
   for (const { id } of world.sim.world.containersOf('shop')) world.sim.world.remove(id);
   world.sim.world.engine.removeVolume('shop_data');
+  rmSync(join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf'), { recursive: true });
   const notes: string[] = [];
   const options = buildRestoreOptions(world.ctx, { signal: never, note: (line) => void notes.push(line) }, 'test');
   await world.sim.run(restore(world.ctx, await planned(world, { archive }), options));

@@ -207,6 +207,13 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
   });
 });
 
+it('rolls back completely if the volume refuses all writes', async () => {
+  const { world, archive } = await deployShop('copy');
+  world.mover.readOnly.add('shop_data');
+  expect((await faultOf(run(world, await plan(world, { archive })))).code).toBe('PAYLOAD_FAILED');
+  expectEnd(world, 'failed');
+});
+
 describe('after a crash in the middle of a switch', () => {
   it('neither heals nor backs up nor newly deploys a stack that uses the data', async () => {
     const { world, archive } = await deployShop();

@@ -172,7 +172,20 @@ export function openHelperContainerTransport(options: {
       return hasCommands ? null : `the helper image ${image} cannot run \`find\` and \`sync -f\``;
     },
     async clear(location, signal) {
-      const command = ['find', MOUNT_POINT, '-xdev', '-mindepth', '1', '-delete'] as const;
+      // The `find` of BusyBox may lack `-delete`.
+      const command = [
+        'find',
+        MOUNT_POINT,
+        '-mindepth',
+        '1',
+        '-maxdepth',
+        '1',
+        '-exec',
+        'rm',
+        '-rf',
+        '{}',
+        '+',
+      ] as const;
       throwIfFailed('clear', location, await runCommand(location, command, signal));
     },
     async flush(location, signal) {

@@ -94,7 +94,13 @@ export async function runMove(
     if (await mover.renameData(from, to, signal)) return save('renamed');
   }
   save('copying');
-  await mover.clearData(to, signal);
+  try {
+    await mover.clearData(to, signal);
+  } catch (error) {
+    // A share that refuses all writes stops a restore before it changes anything. Its rollback must not fail too.
+    if (await mover.hasSameData(from, to, signal).catch(() => false)) return save('copied');
+    throw error;
+  }
   await mover.copyData(from, to, signal, onProgress);
   save('copied');
 }

@@ -1,0 +1,80 @@
+// Tests the moves of folders and files that need no engine.
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { resolveEngineHost } from '../../../src/adapters/docker/api/endpoint.ts';
+import { openPayloads } from '../../../src/adapters/payload/payloads.ts';
+import { run, spawnStream } from '../../../src/adapters/process/run.ts';
+import type { Payloads } from '../../../src/ports/payloads.ts';
+
+const never = new AbortController().signal;
+let root: string;
+let mover: Payloads;
+
+const at = <Kind extends 'folder' | 'file'>(kind: Kind, path: string) => ({
+  kind,
+  path: join(root, 'tree', path),
+  within: join(root, 'tree'),
+});
+const read = (path: string): string => readFileSync(join(root, path), 'utf8');
+function write(path: string, text: string, mode = 0o644): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text, { mode });
+}
+
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), 'wlt-mover-'));
+  write('tree/live/sub/file', 'live');
+  write('outside/file', 'outside');
+  const host = resolveEngineHost({ DOCKER_HOST: `unix://${root}/absent.sock` });
+  mover = openPayloads({ host, programs: { run, spawnStream }, helperImage: null, isRoot: false });
+});
+afterEach(() => {
+  mover.close();
+  rmSync(root, { recursive: true });
+});
+
+it('renames a folder into parents that do not exist yet', async () => {
+  const [from, to] = [at('folder', 'live'), at('folder', 'a/b/kept')];
+  expect(await mover.findContents(to, never)).toBe('missing');
+  expect(await mover.renameData(from, to, never)).toBe(true);
+  expect([await mover.findContents(from, never), read('tree/a/b/kept/sub/file')]).toEqual(['missing', 'live']);
+});
+
+it('copies a folder, and tells whether two folders differ', async () => {
+  const [from, to] = [at('folder', 'live'), at('folder', 'copy')];
+  await mover.copyData(from, to, never);
+  expect([read('tree/copy/sub/file'), await mover.hasSameData(from, to, never)]).toEqual(['live', true]);
+  write('tree/copy/sub/file', 'evil');
+  expect(await mover.hasSameData(from, to, never)).toBe(false);
+});
+
+it('replaces the folder that the engine created in place of a file', async () => {
+  write('tree/staged', 'staged', 0o600);
+  const to = at('file', 'live');
+  await mover.clearData(to, never);
+  await mover.copyData(at('file', 'staged'), to, never);
+  expect([read('tree/live'), statSync(to.path).mode & 0o777]).toEqual(['staged', 0o600]);
+});
+
+it('never follows a link out of the tree', async () => {
+  symlinkSync(join(root, 'outside'), join(root, 'tree/live/link'));
+  expect(await mover.findMoveMethod(at('folder', 'live/link'), never)).toHaveProperty('obstacle');
+  await expect(mover.clearData(at('file', 'live/link/file'), never)).rejects.toMatchObject({ code: 'PAYLOAD_FAILED' });
+  await expect(mover.renameData(at('folder', 'live/sub'), at('folder', 'live/link/a/b'), never)).rejects.toMatchObject({
+    code: 'PAYLOAD_FAILED',
+  });
+  await mover.clearData(at('folder', 'live'), never);
+  expect([await mover.findContents(at('folder', 'live'), never), read('outside/file')]).toEqual(['empty', 'outside']);
+  expect(existsSync(join(root, 'outside/a'))).toBe(false);
+});
