@@ -114,7 +114,7 @@ export class StackReconciler {
       restoring: listUnfinishedRestores(deps),
     };
     if (this.#scope.queue.isEarly(name)) return isQuiescedByBackup(ctx, name) ? DONE : this.#healDuringBackoff(run);
-    if (isQuiescedByBackup(ctx, name)) return reporter.updateStatus(name, null, { kind: 'backing-up' });
+    if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
     this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
     let index: ObservedIndex;
@@ -127,7 +127,7 @@ export class StackReconciler {
       return DONE;
     }
     if (!evaluation) return DONE;
-    if (isQuiescedByBackup(ctx, name)) return reporter.updateStatus(name, null, { kind: 'backing-up' });
+    if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
     // The observation is stale: a backup had quiesced the stack and has restarted it since.
     if (wasLocked && !isLockedExclusively(deps, name)) return this.#reconcileSnapshot(name, triggers);
     if (evaluation.kind === 'refused' && evaluation.stack === null) {
@@ -151,6 +151,14 @@ export class StackReconciler {
       return this.#reportBlocked(run, index, evaluation, { kind: 'failed', fault: conflict });
     resync.clearConflict(name);
     return this.#reconcileEvaluated(run, evaluation);
+  }
+
+  /** Keeps the status of a stack that is not ready anyway, because setting it again later would repeat its event. */
+  #reportBackup(name: string): ReconcileResult {
+    const { deps, reporter } = this.#scope;
+    const ready = deps.store.conditions(name).find(({ type }) => type === 'Ready');
+    if (ready?.status !== 'True' && ready?.reason !== 'BackingUp') return { kind: 'after', ms: RETRY_MS };
+    return reporter.updateStatus(name, null, { kind: 'backing-up' });
   }
 
   /** Heals the applied revision without retrying the one that failed. */

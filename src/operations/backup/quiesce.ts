@@ -7,7 +7,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { planQuiesce, restartContainers, stopContainers } from './stop-and-restart.ts';
+import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
 
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
 export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
@@ -118,7 +118,7 @@ export async function unquiesceStack(
 export async function restartQuiesced(
   ctx: OperationContext,
   stack: string,
-  options: Parameters<typeof restartContainers>[3],
+  options: RestartOptions,
 ): Promise<Fault | null> {
   const { deps } = ctx;
   const quiesced = listQuiescedContainers(ctx, stack);

@@ -79,7 +79,7 @@ class SourceReader {
         for (const source of sources) if (!this.#staged.has(source)) await this.#store(source);
       } finally {
         // Use a fresh signal: the services must be restarted even if the backup was cancelled.
-        const options = { signal: new AbortController().signal, note, onStarted: started.resolve };
+        const options = { signal: new AbortController().signal, note, onStarted: started.resolve, cancelWait: signal };
         if (move === undefined) restarting = restartQuiesced(this.#ctx, stack, options);
         await Promise.race([started.promise, restarting]);
       }

@@ -47,10 +47,10 @@ export class RestartWatch {
     await this.#wait((container) => container.service === service && !this.#wasPaused(container), 0);
   }
 
-  /** Returns the failure of the first service that does not come back. */
-  waitUntilBack(): Promise<Fault | null> {
+  /** Returns the failure of the first service that does not come back. `cancel` ends the wait without a result. */
+  waitUntilBack(cancel?: AbortSignal): Promise<Fault | null> {
     const hasRestarted = [...this.#expected.values()].some(({ how }) => how !== 'pause');
-    return this.#wait(() => true, hasRestarted ? STABLE_MS : 0);
+    return this.#wait(() => !cancel?.aborted, hasRestarted ? STABLE_MS : 0);
   }
 
   #wasPaused({ id }: ObservedContainer): boolean {

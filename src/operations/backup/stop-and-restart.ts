@@ -18,6 +18,13 @@ export interface StopOptions {
   readonly note?: ((line: string) => void) | undefined;
 }
 
+export interface RestartOptions extends StopOptions {
+  /** Called when every container has started, before the wait for their health. */
+  readonly onStarted?: () => void;
+  /** Ends only that wait. The containers start in order all the same. */
+  readonly cancelWait?: AbortSignal;
+}
+
 const isUp = ({ state }: ObservedContainer): boolean => state === 'running' || state === 'restarting';
 
 const listJoinedIds = ({ detail }: ObservedContainer): readonly string[] =>
@@ -111,14 +118,14 @@ export async function restartContainers(
   ctx: OperationContext,
   stack: string,
   quiesced: readonly QuiescedContainer[],
-  options: StopOptions & { readonly onStarted?: (() => void) | undefined },
+  options: RestartOptions,
 ): Promise<Fault | null> {
   if (quiesced.length === 0) return null;
   const run = new RestartRun(ctx, stack, quiesced, options);
   await run.startAll();
   await rejoinOtherStacks(ctx, stack, quiesced, options);
   options.onStarted?.();
-  return run.confirm();
+  return run.confirm(options.cancelWait);
 }
 
 class RestartRun {
@@ -170,8 +177,8 @@ class RestartRun {
     if (refusal) throw refusal;
   }
 
-  async confirm(): Promise<Fault | null> {
-    return this.#hookFault ?? (await this.#watch.waitUntilBack());
+  async confirm(cancel?: AbortSignal): Promise<Fault | null> {
+    return this.#hookFault ?? (await this.#watch.waitUntilBack(cancel));
   }
 
   #findService(name: string) {

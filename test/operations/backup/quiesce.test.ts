@@ -126,6 +126,17 @@ describe('the restart after a backup', () => {
     expect(sim.world.container('shop-app-1').state).toBe('running');
   });
 
+  it('starts the services of a cancelled backup without waiting for their health', async () => {
+    await deploy(`\n  db: { ${WRITER}, healthcheck: { test: "true" } }`);
+    sim.world.setBehaviour('shop/db', { kind: 'serve', readyMs: 20_000 });
+    const cancel = new AbortController();
+    archives.during = () => cancel.abort(new Fault('CANCELLED', 'interrupted'));
+    await expect(sim.run(backup(sim.ctx, 'shop', { signal: cancel.signal }))).rejects.toMatchObject({
+      code: 'CANCELLED',
+    });
+    expect(sim.world.container('shop-db-1')).toMatchObject({ state: 'running', health: 'starting' });
+  });
+
   it('does not blame the backup for a service that was already unhealthy', async () => {
     await deploy(ORDERED);
     sim.world.setBehaviour('shop/db', { kind: 'unhealthy' });
