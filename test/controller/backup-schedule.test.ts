@@ -239,7 +239,7 @@ it.each(['a request', 'another process'])(
     archives.during = async () => {
       isReading = true;
       // Stay below the lease duration, because its heartbeat does not use the simulated clock.
-      await sim.clock.sleep(25_000);
+      await sim.clock.sleep(12_000);
       isReading = false;
     };
     const { deps } = sim;
@@ -253,16 +253,13 @@ it.each(['a request', 'another process'])(
     const ctx = initiator === 'a request' ? sim.ctx : new OperationContext(otherProcess);
     const pendingBackup = backup(ctx, 'shop', { signal: new AbortController().signal });
     while (!isReading) await advance(sim, 1);
-    await advance(sim, 20_000);
+    await advance(sim, 10_000);
     expect([isReading, sim.world.container('shop-web-1').state]).toEqual([true, 'exited']);
     expect(deps.store.conditions('shop').find(({ type }) => type === 'Ready')).toMatchObject({
       status: 'Unknown',
       reason: 'BackingUp',
     });
-    // Real files are written after the read. Advancing the clock in one step would let the lease expire.
-    await advance(sim, 5_000);
-    while (sim.deps.state.stack.quiesced.get('shop')) await advance(sim, 200);
-    await pendingBackup;
+    await sim.run(pendingBackup);
     await advance(sim, 15_000);
     expect(backups().map(({ outcome }) => outcome)).toEqual(['succeeded']);
     expect(sim.world.container('shop-web-1').state).toBe('running');
