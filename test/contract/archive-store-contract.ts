@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { afterEach, expect, it } from 'vitest';
 import { canonicalBytes } from '../../src/core/archive/canonical-json.ts';
-import { encodeGroup, encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
+import { encodeGroup, encodeManifest, MANIFEST_VERSION, type Manifest } from '../../src/core/archive/manifest.ts';
 import { Fault } from '../../src/core/fault.ts';
 import type { ArchiveStore } from '../../src/ports/archive-store.ts';
 import { catchFaultCode, chunksOf, readAll } from '../adapters/archive/store-fixture.ts';
@@ -188,9 +188,11 @@ export function testArchiveStore(createHarness: () => Promise<Harness>): void {
   it('rejects an invalid, newer or unsigned manifest', async () => {
     const { store } = await setUp();
     expect(await catchFaultCode(store.putManifest(Buffer.from('{}'), 'signed'))).toBe('ARCHIVE_INVALID');
-    expect(await catchFaultCode(store.putManifest(canonicalBytes({ ...sampleManifest(), version: 4 }), 'signed'))).toBe(
-      'ARCHIVE_TOO_NEW',
-    );
+    expect(
+      await catchFaultCode(
+        store.putManifest(canonicalBytes({ ...sampleManifest(), version: MANIFEST_VERSION + 1 }), 'signed'),
+      ),
+    ).toBe('ARCHIVE_TOO_NEW');
     await putSample(store, { madeAtMs: 1 });
     expect(await catchFaultCode(store.putManifest(encodeManifest(sampleManifest()).bytes, ''))).toBe('ARCHIVE_INVALID');
     expect(await store.list()).toHaveLength(1);
