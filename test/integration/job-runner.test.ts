@@ -133,6 +133,7 @@ describe.each([
       image: busybox,
       replicas,
       hasHealthcheck: extra['healthcheck'] !== undefined,
+      fields: {},
       oneShot: null,
     } as unknown as DesiredService;
     const named = (kind: 'networks' | 'volumes', key: string) => ({
