@@ -152,6 +152,22 @@ describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose 
     expect((await faultOf(run(world, planned))).code).toBe('COMPOSE_FAILED');
     expectEnd(world, 'failed');
   });
+
+  it('discards what the restored version wrote if the deploy fails after starting it', async () => {
+    const { world, archive } = await deployShop(method);
+    const planned = await plan(world, { archive });
+    world.process.onMutation = (name) => {
+      if (name !== 'store.putApplied' || getRecord(world)?.phase !== 'switched') return;
+      expect(listUsers(world)).toEqual(['by-hand exited no', 'reader-app-1 exited no', 'shop-web-1 running always']);
+      world.data.set('shop_data', 'migrated');
+      world.process.onMutation = (next) => {
+        if (/^payloads\.(clear|rename|copy)Data$/.test(next)) expectNoUserOfMixture(world);
+      };
+      throw new Fault('COMPOSE_FAILED', 'no');
+    };
+    expect((await faultOf(run(world, planned))).code).toBe('COMPOSE_FAILED');
+    expectEnd(world, 'failed');
+  });
 });
 
 describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every step', (method) => {
@@ -168,7 +184,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
     };
     if (phase === 'back') failDeploy(world);
     await run(world, planned).catch(() => {});
-    expect(calls.length).toBeGreaterThan(30);
+    expect(calls.map(({ name }) => name)).toContain(`payloads.${method}Data`);
     return calls;
   }
 
