@@ -35,6 +35,8 @@ export class Recovery {
   readonly #unquiesceRetries = new Map<string, number>();
   /** The resumptions of interrupted restores, by restore ID. */
   readonly #resuming = new Map<string, Promise<void>>();
+  /** The next retry time for the restores that stopped in their switch. */
+  #switchRetryMs = 0;
   /** Resolves after the first fetch, whether or not it succeeded. */
   readonly #firstFetch = Promise.withResolvers<void>();
 
@@ -87,6 +89,12 @@ export class Recovery {
         if (isBusy(stack) || (this.#unquiesceRetries.get(stack) ?? 0) > nowMs) continue;
         this.#unquiesceRetries.set(stack, nowMs + UNQUIESCE_RETRY_MS);
         this.#startRecovery(stack);
+      }
+      // The users of half-switched data are down, so do not wait for the next resync, as after an engine restart.
+      const isSwitchStalled = this.#scope.deps.state.request.switchLocks.list().some(({ stack }) => !isBusy(stack));
+      if (isSwitchStalled && this.#monitor.isReachable && this.#switchRetryMs <= nowMs) {
+        this.#switchRetryMs = nowMs + UNQUIESCE_RETRY_MS;
+        void this.resumeRestores();
       }
     } catch (error) {
       this.#scope.reporter.logInternalError('recovering interrupted work', error);

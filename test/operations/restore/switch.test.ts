@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
+import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { planPurge } from '../../../src/operations/requests/purge.ts';
@@ -228,6 +229,28 @@ it('rolls back completely if the volume refuses all writes', async () => {
   world.mover.readOnly.add('shop_data');
   expect((await faultOf(run(world, await plan(world, { archive })))).code).toBe('PAYLOAD_FAILED');
   expectEnd(world, 'failed');
+});
+
+it('is rolled back by the controller soon after an engine outage, with no heal in between', async () => {
+  const { world, archive } = await deployShop();
+  const planned = await plan(world, { archive });
+  const controller = new Controller({ deps: world.sim.deps, pollMs: null, intervalMs: 1e9, log: () => {} });
+  await world.sim.run(controller.start());
+  try {
+    world.process.onMutation = () => {
+      if (world.data.get('shop_data') !== 'archived data') return;
+      world.process.onMutation = () => expectNoUserOfMixture(world);
+      world.sim.world.setReachable(false);
+      throw new Fault('ENGINE_UNREACHABLE', 'the engine is restarting');
+    };
+    expect((await faultOf(run(world, planned))).code).toBe('RESTORE_FAILED');
+    world.sim.world.setReachable(true);
+    for (let second = 0; second < 120 && getRecord(world)?.phase === 'back'; second++)
+      await world.sim.run(world.sim.clock.sleep(1_000));
+    expectEnd(world, 'failed');
+  } finally {
+    await world.sim.run(controller.stop());
+  }
 });
 
 describe('after a crash in the middle of a switch', () => {
