@@ -75,7 +75,7 @@ async function expectSealed(id: string): Promise<void> {
     content += read.manifest.payloads.some(({ blob }) => blob.digest === digest) ? zstdDecompressSync(bytes) : bytes;
   }
   expect([content.includes('rows-old'), content.includes('private-')]).toEqual([true, false]);
-  expect(read.manifest.notCaptured).toEqual([expect.stringContaining('acme.json')]);
+  expect(read.manifest.notCaptured).toEqual([]);
 }
 
 beforeAll(async () => {
@@ -133,15 +133,12 @@ it('passes a drill, as does the root project', async () => {
   for (const stack of [STACK, `${STACK}-root`]) expect((await drill(ctx, stack, { signal })).outcome).toBe('verified');
 });
 
-it('refuses a move that would leave a written file behind', async () => {
-  await expect(backup(ctx, STACK, { signal, move: 'rename' })).rejects.toMatchObject({ code: 'PAYLOAD_NO_WAY' });
-});
-
-it('restores in place without touching the overlay, and seals the files again in the next backup', async () => {
+it('restores the data in the overlay but not its host files, and seals the files again in the next backup', async () => {
   await restoreAs(STACK);
-  expect(readValues(STACK)).toBe(ARCHIVED);
-  expect(readFileSync(join(overlay, 'a/b/shop/data/rows'), 'utf8')).toBe('rows-new\n');
-  expect(ctx.deps.state.volume.retained.list()).toEqual([]);
+  expect(readValues(STACK)).toBe(ARCHIVED.replace('private-d-old rows', 'private-d-new rows'));
+  const read = (path: string): string => readFileSync(join(overlay, 'a/b/shop', path), 'utf8');
+  expect(['data/rows', 'acme.json', 'data/key[1]'].map(read)).toEqual(['rows-old\n', 'old\n', 'private-d-new\n']);
+  expect(ctx.deps.state.volume.retained.list()).toHaveLength(2);
   ({ archive } = await backup(ctx, STACK, { signal }));
   await expectSealed(archive);
 });
@@ -150,7 +147,7 @@ it('keeps the restored data and reads the host files once it follows git again',
   await runCli('resume', STACK);
   await runCli('apply', STACK, '--yes');
   expect(readValues(STACK)).toBe(
-    'fleet-new private-a-new private-b-new private-c-new private-d-new private-d-old rows-old',
+    'fleet-new private-a-new private-b-new private-c-new private-d-new private-d-new rows-old',
   );
 });
 

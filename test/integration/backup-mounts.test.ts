@@ -1,5 +1,5 @@
 // Every kind of mount on the real engine: write, back up, damage, restore, and compare bytes, owners and modes.
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dependencies.ts';
@@ -88,7 +88,10 @@ async function restoreAs(target: string, context = ctx, request = { stack: STACK
 }
 
 beforeAll(async () => {
-  fleet.owns(STACK, ...['copy', 'drill', 'boot1', 'copy-boot1', 'drill-boot1'].map((suffix) => `${STACK}-${suffix}`));
+  fleet.owns(
+    STACK,
+    ...['copy', 'drill', 'late', 'late-boot1', 'twin', 'twin-boot1'].map((suffix) => `${STACK}-${suffix}`),
+  );
   fleet.removeLeftovers();
   docker('volume', 'rm', '--force', EXTERNAL);
   docker('volume', 'create', EXTERNAL);
@@ -194,14 +197,71 @@ describe('a restore in place', () => {
   });
 });
 
+describe('a stack that boots twice, after a failed deploy', () => {
+  const name = `${STACK}-late`;
+  const twin = `${STACK}-twin`;
+  const folder = join(host, 'late');
+  const outside = join(fleet.dir, 'outside');
+  const compose = (mounts: string, services = ''): string => `services:
+  app:
+    image: windlass-test/busybox:1
+    command: [sh, -c, 'echo boot | tee -a /host/boots >>/anonymous/boots; touch /ready; exec sleep 1d']
+    healthcheck: { test: [CMD, test, -e, /ready], interval: 200ms }
+    stop_grace_period: 0s
+    network_mode: none
+    volumes: [${folder}:/host, ${folder}/inner:/inner, /anonymous${mounts}]
+  ${services}
+volumes: { uploads: {} }
+`;
+  const countBoots = (stack: string): string => shell(stack, 'echo $(wc -l </host/boots) $(wc -l </anonymous/boots)');
+  let request: { stack: string; archive: string };
+
+  beforeAll(async () => {
+    mkdirSync(outside);
+    fleet.push({
+      'late/compose.yaml': compose(''),
+      'late/stack.yaml': `apiVersion: windlass/v1
+kind: Stack
+name: ${name}
+backup: { hostPaths: [${folder}] }
+hooks: { pre_restore: [{ sleep: 1ms }] }
+`,
+    });
+    await runCli('apply', name, '--yes');
+    const broken = 'broken: { image: windlass-test/busybox:1, network_mode: none, command: "false" }';
+    fleet.push({ 'late/compose.yaml': compose(', uploads:/uploads', broken) });
+    expect((await fleet.windlass('apply', name, '--yes', '--overlay', overlay)).code).not.toBe(0);
+    shell(name, `echo photo >/uploads/one; rmdir /host/inner; ln -s ${outside} /host/inner`);
+    request = { stack: name, archive: (await backup(ctx, name, { signal })).archive };
+    shell(name, 'echo damaged >/uploads/one');
+  }, 120_000);
+
+  afterAll(() => void fleet.push({ late: null }));
+
+  it('lets no mount of a copy follow a link that the service has made', async () => {
+    await restoreAs(twin, ctx, request);
+    shell(twin, 'touch /inner/written');
+    expect(readdirSync(outside)).toEqual([]);
+  });
+
+  it('boots first on the staged data, and restores the volume that only the failed deploy mounts', async () => {
+    await restoreAs(name, ctx, request);
+    // The archive has the boots of both deploys, and the restore adds two.
+    expect(countBoots(name)).toBe('4 4');
+    const reader = ['run', '--rm', '--network=none', `--volume=${name}_uploads:/v`, 'windlass-test/busybox:1'];
+    expect(docker(...reader, 'cat', '/v/one')).toBe('photo');
+  });
+});
+
 it('recovers everything from the archive alone, and keeps it once the stack follows git', async () => {
   docker('rm', '--force', '--volumes', `${STACK}-app-1`);
   docker('volume', 'rm', EXTERNAL, `${STACK}_data`);
   for (const folder of [host, overlay]) rmSync(folder, { recursive: true });
   bare.git(bare.clone, 'pull', '-q', fleet.bare, 'main');
   bare.push({});
-  const { deps } = await open(bare, [host]);
-  await restoreAs(STACK, new OperationContext({ ...deps, archives: ctx.deps.archives }));
+  for (const name of readdirSync(fleet.state).filter((entry) => entry === 'archives' || entry.endsWith('.key')))
+    cpSync(join(fleet.state, name), join(bare.state, name), { recursive: true });
+  await restoreAs(STACK, await open(bare, [host]));
   expect(readMounts(STACK)).toEqual(written);
   expect(existsSync(join(host, 'appdata/rows-1001'))).toBe(true);
   for (const args of [

@@ -44,7 +44,8 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
         ...staged.labels,
         'com.docker.compose.project': target,
         'com.docker.compose.volume': staged.key,
-        'com.docker.compose.config-hash': staged.hash,
+        // Compose would take an empty hash for a changed definition.
+        ...(staged.hash === '' ? {} : { 'com.docker.compose.config-hash': staged.hash }),
         [LABELS.restore]: journal.record.id,
       },
     };

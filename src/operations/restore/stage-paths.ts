@@ -75,7 +75,10 @@ export async function removeEscapingLinks(journal: RestoreJournal, signal: Abort
       for (const name of inside.split('/')) {
         prefix = join(prefix, name);
         const path = join(staged, prefix);
-        const target = await findTarget(deps, path);
+        // Without root, a service's folder may be closed. Only a copy must be kept from the original's data.
+        const target = await findTarget(deps, path).catch((error: unknown) =>
+          live === null ? Promise.reject(error) : path,
+        );
         if (target !== null && isWithin(target, staged)) continue;
         if (target !== null && live !== null && target === (await findTarget(deps, join(live, prefix)))) break;
         await requireArchiveTools(deps).payloads.removePath({ kind: 'file', path, within }, signal);

@@ -1,10 +1,10 @@
 // Decides which mounted folders and files a backup reads: those of the project, of the overlay and of the host.
 
+import { once } from 'node:events';
 import { basename, dirname, join, relative } from 'node:path';
 import type { Verdict } from '../../../core/archive/coverage.ts';
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
-import { Fault } from '../../../core/fault.ts';
 import {
   type BackupDataSource,
   formatSourceGlob,
@@ -21,6 +21,8 @@ import { getDecryptedDir } from '../../sops/plaintext.ts';
 import { CAPTURED, type CaptureInput, type DataLocation, escapeTarGlob, excluded, uncovered } from './data-location.ts';
 import { findHostPathObstacle, resolveRealPath } from './host-roots.ts';
 import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
+
+const STAT_TIMEOUT_MS = 5_000;
 
 interface MountedPath {
   readonly type: 'project-path' | 'overlay-path' | 'host-path';
@@ -128,11 +130,8 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   });
   const isListed = (settings.hostPaths ?? []).some((listed) => isAtOrBelow(hostPath, cleanPath(listed)));
   if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
-  const stat = await deps.hostFiles.stat(hostPath).catch((error: unknown) => {
-    // A path that the backup does not read needs no access.
-    if (error instanceof Fault && isOnHost && !isListed) return null;
-    throw error;
-  });
+  const isRead = !isOnHost || (isListed && !matchesAnyGlob(input.optOuts, location));
+  const stat = isRead ? await deps.hostFiles.stat(hostPath) : await tryStat(input, hostPath);
   if (stat?.kind === 'other') return skip(null);
   const tracked = subject.stack.files.find((file) => file.path === path && file.mode !== '120000');
   const isFile = stat ? stat.kind === 'file' : tracked !== undefined;
@@ -193,6 +192,13 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
     ...(isWritable && others.length > 0 ? { unmovable: `${hostPath} is shared with ${others.join(', ')}` } : {}),
   };
 }
+
+/** A path that the backup does not read must not fail or block it, even if it is on a share that hangs. */
+const tryStat = ({ deps }: CaptureInput, path: string) =>
+  Promise.race([
+    deps.hostFiles.stat(path).catch(() => null),
+    once(AbortSignal.timeout(STAT_TIMEOUT_MS), 'abort').then(() => null),
+  ]);
 
 const toPayloadName = (path: string): string => (leavesRepository(path) ? toOutsidePath(path) : path);
 
