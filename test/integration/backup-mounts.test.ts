@@ -259,7 +259,7 @@ it('recovers everything from the archive alone, and keeps it once the stack foll
   for (const folder of [host, overlay]) rmSync(folder, { recursive: true });
   bare.git(bare.clone, 'pull', '-q', fleet.bare, 'main');
   bare.push({});
-  for (const name of readdirSync(fleet.state).filter((entry) => entry === 'archives' || entry.endsWith('.key')))
+  for (const name of ['archives', 'archive-signing.pem'])
     cpSync(join(fleet.state, name), join(bare.state, name), { recursive: true });
   await restoreAs(STACK, await open(bare, [host]));
   expect(readMounts(STACK)).toEqual(written);
