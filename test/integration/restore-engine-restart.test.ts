@@ -34,13 +34,13 @@ beforeAll(async () => {
   fleet = new Fleet();
   fleet.push({
     [`stacks/${STACK}/compose.yaml`]: `services:
-  web: { image: "${IMAGE}", command: sleep 1d, network_mode: none, stop_grace_period: 0s, user: "0", restart: always, volumes: ["a:/a", "b:/b"] }
-volumes: { a: {}, b: {} }
+  web: { image: "${IMAGE}", command: sleep 1d, network_mode: none, stop_grace_period: 0s, user: "0", restart: always, volumes: ["one:/a", "two:/b"] }
+volumes: { one: {}, two: {} }
 `,
   });
   const applied = await fleet.windlass('apply', '--yes');
-  expect(applied.code, applied.err).toBe(0);
-  const mounts = ['-v', `${STACK}_a:/a`, '-v', `${STACK}_b:/b`];
+  expect(applied.code, applied.out + applied.err).toBe(0);
+  const mounts = ['-v', `${STACK}_one:/a`, '-v', `${STACK}_two:/b`];
   docker(
     'run',
     '-d',

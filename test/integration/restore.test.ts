@@ -282,7 +282,7 @@ volumes:
     expect((await fleet.windlass('apply', '--stack', stack, '--yes')).code).toBe(0);
     writeFileSync(join(device, 'file'), 'old');
     const { out, err } = await fleet.windlass('backup', stack);
-    expect(err).toMatch(/_tmp is a tmpfs/);
+    expect(err).toContain('archives.helperImage');
     writeFileSync(join(device, 'file'), 'new');
     await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
     expect(await planClone(ctx, { kind: 'Move', stack, target }, never)).toMatchObject({

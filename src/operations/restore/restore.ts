@@ -128,6 +128,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   const { signal } = options;
   const { note } = journal;
   const { target, commit } = journal.plan;
+  const isResumedDeploy = journal.record.phase === 'switched';
   prepare(journal);
   if (journal.record.phase === 'begun') {
     await resumeInterruptedHooks(journal.ctx, [target], { signal, note });
@@ -157,7 +158,10 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
     await releaseProviders(journal, commit, signal);
     const evaluated = await evaluateForRestore(journal.ctx, target, commit);
     const applied = store.applied(target);
+    // An earlier restore of the same archive leaves the same applied state, but the switch has removed its containers.
     const isDeployed =
+      isResumedDeploy &&
+      evaluated.diff.changes.every(({ repair }) => repair !== 'create') &&
       applied?.revision === commit &&
       applied.desired.digest === evaluated.resolved.desired.digest &&
       applied.atMs >= journal.record.startedAtMs &&
