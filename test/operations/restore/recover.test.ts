@@ -306,13 +306,17 @@ describe('a recovery', () => {
 
 describe('the order of a recovery', () => {
   const listOrder = (plan: RecoverPlan) => listRecoverSteps(plan).map(({ target }) => target);
-
-  it('follows the archived dependsOn on a new host, under the new names', async () => {
-    const { world, archive } = await deployShop(APPS, STACKS, { mail: { dependsOn: ['api', 'elsewhere'] } });
+  const createNewHost = (world: RestoreWorld): RestoreWorld => {
     const bare = new RestoreWorld(2);
     worlds.push(bare);
     cpSync(join(world.sim.dir, 'archives'), join(bare.sim.dir, 'archives'), { recursive: true });
     bare.restart();
+    return bare;
+  };
+
+  it('follows the archived dependsOn on a new host, under the new names', async () => {
+    const { world, archive } = await deployShop(APPS, STACKS, { mail: { dependsOn: ['api', 'elsewhere'] } });
+    const bare = createNewHost(world);
     const plan = await planned(bare, { archive, rename: { api: 'api2' } });
     expect(await run(bare, plan)).toMatch(/^pg: done .*; api2: done .*; mail: done .*; site: done/);
   });
@@ -339,11 +343,12 @@ describe('the order of a recovery', () => {
       return { ...app, [`stacks/${name}.yaml`]: `apiVersion: windlass/v1\nkind: Stack\napp: ${name}\n` };
     };
     const stacks = ['mail', 'proxy'];
-    const { world, archive } = await deployShop({ ...joining('mail', true), ...joining('proxy', false) }, stacks);
-    expect(listRecoverSteps(await planned(world, { archive, stacks }))).toMatchObject([
-      { target: 'proxy', needs: [] },
-      { target: 'mail', needs: ['proxy'] },
-    ]);
+    const files = { ...joining('mail', true), ...joining('proxy', false) };
+    // This orders only the first deploy: the archive omits it, and the new host has no commits.
+    files['stacks/mail.yaml'] += 'dependsOn: [proxy]\n';
+    const { world, archive } = await deployShop(files, stacks, { mail: {} });
+    const bare = createNewHost(world);
+    expect(await run(bare, await planned(bare, { archive, stacks }))).toMatch(/^proxy: done .*; mail: done/);
   });
 
   it('does not change the digest, and a stored plan without a schedule runs by its layers', async () => {
