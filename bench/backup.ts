@@ -269,6 +269,10 @@ async function measureDowntime(layout: Layout, mib: number): Promise<Row> {
       await deps.archives!.store.remove(archive);
       await deps.archives!.store.collect();
     }
+    timeShell(
+      `docker stop ${container} && ${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . >${packed} && docker start ${container}`,
+    );
+    const uncompressedMs = readDowntimeMs();
     return {
       bench: `backup-downtime-${layout.name}`,
       stacks: 1,
@@ -277,7 +281,7 @@ async function measureDowntime(layout: Layout, mib: number): Promise<Row> {
       peerMs: median(peers),
       ratio: round(median(peers) / median(ours)),
       budgetMs: round(median(peers) / 4),
-      note: `${mib} MiB in ${layout.description}, 1 % changed; the whole backup takes ${Math.round(median(totals))} ms; median of ${RUNS}`,
+      note: `${mib} MiB in ${layout.description}, 1 % changed; the whole backup takes ${Math.round(median(totals))} ms; median of ${RUNS}; the peer without zstd, once: ${uncompressedMs} ms`,
     };
   } finally {
     await fleet.dispose();
