@@ -74,6 +74,7 @@ const KEYS = {
     awaitedStacks: 'request-awaited/',
     discards: 'discards/',
     restores: 'restore/',
+    switchLocks: 'switch-lock/',
     recoveries: 'recover/',
     clones: 'clone/',
   },
