@@ -5,6 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Approximate durations in a full run, for the files that take 20 seconds or more. */
 const SECONDS: Readonly<Record<string, number>> = {
+  'integration/install': 250,
   'integration/gitea-recovery': 150,
   'e2e/round-trip': 131,
   'integration/restore': 124,
@@ -32,6 +33,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/images': 28,
   'e2e/secrets': 21,
   'operations/trust/trust': 75,
+  'operations/restore/switch': 60,
   'integration/restic-repository': 59,
   'adapters/archive/s3/s3-store': 32,
   'operations/restore/restore': 29,

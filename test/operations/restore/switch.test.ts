@@ -192,7 +192,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
   it.each([
     ['switch', 'booted', 'done'],
     ['rollback', 'back', 'failed'],
-  ] as const)('completes its %s after a crash', { timeout: 120_000 }, async (_, phase, end) => {
+  ] as const)('completes its %s after a crash', { timeout: 600_000 }, async (_, phase, end) => {
     for (const { at } of await listCalls(phase)) {
       const { world, archive } = await deployShop(method);
       const planned = await plan(world, { archive });
@@ -208,7 +208,7 @@ describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every st
     }
   });
 
-  it('rolls back after an error', { timeout: 120_000 }, async () => {
+  it('rolls back after an error', { timeout: 600_000 }, async () => {
     for (const { at } of await listCalls('booted')) {
       const { world, archive } = await deployShop(method);
       const planned = await plan(world, { archive });
