@@ -28,12 +28,13 @@ script: |
   # A fork also lists its parent, so a repository can appear twice.
   tr -d '"' <"$work/listed" | awk -F/ '!seen[$0]++ { print $(NF - 1) "/" $NF }' >"$work/repositories"
 
+  unreadable() { echo "cannot read repository $repository" >&2; exit 1; }
   count=0
   for repository in $(cat "$work/repositories"); do
     count=$((count + 1))
-    git ls-remote "$server/$repository" >/dev/null
+    git ls-remote "$server/$repository" >/dev/null || unreadable
     [ "$count" -le 5 ] || continue
-    git clone --quiet --bare --depth 1 "$server/$repository" "$work/clone"
+    git clone --quiet --bare --depth 1 "$server/$repository" "$work/clone" || unreadable
     rm -rf "$work/clone"
   done
   echo "read $count repositories"
