@@ -10,10 +10,10 @@ import type {
 import { LABELS } from '../state/labels.ts';
 import { toLaterDialect } from './compose-dialect.ts';
 import { HASH_RECIPE, hashRawProject } from './config-hash.ts';
-import { digestDesired } from './desired-digest.ts';
-import { parseRawJson } from './raw-json.ts';
 import { digestParts, listMountedContent } from './content-digests.ts';
+import { digestDesired } from './desired-digest.ts';
 import type { ComposeJson, ProjectContext, ServiceExtension } from './project-context.ts';
+import { parseRawJson } from './raw-json.ts';
 import { findSecretValues } from './secrets/secret-values.ts';
 import { findTokens } from './secrets/token.ts';
 
