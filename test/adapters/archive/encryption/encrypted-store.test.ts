@@ -113,7 +113,7 @@ describe('a client that cannot decrypt the store', () => {
 });
 
 describe('key files', () => {
-  it('are replaced if one is damaged, and never started anew if all are lost', async () => {
+  it('are replaced if one is damaged, and never regenerated if all are lost', async () => {
     const id = await putArchive(open(host), 1);
     await server.double.replace(listKeys(KEY_FOLDER)[0]!, Buffer.from('damaged'));
     expect((await open(host).verify(id)).wrong).toEqual([]);
