@@ -1,0 +1,7 @@
+// Lists the sections of a pull request's comment, in their order.
+import type { SectionProvider } from '../../operations/pull-requests/section.ts';
+
+/** Called once per controller, so a provider may keep a cache. */
+export function createSectionProviders(): readonly SectionProvider[] {
+  return [];
+}
