@@ -66,6 +66,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     archives,
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
+    forge: null,
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {

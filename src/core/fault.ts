@@ -100,6 +100,22 @@ export const FAULTS = {
     retry: 'manual',
     help: 'the repository contains something that Windlass does not support; fix the item named above',
   },
+  FORGE_UNREACHABLE: {
+    retry: 'retry',
+    help: "check the forge's address, its certificate and the network; deploys do not wait for the forge",
+  },
+  FORGE_RATE_LIMITED: {
+    retry: 'retry',
+    help: 'wait until the limit resets; if this happens often, give Windlass a forge user of its own',
+  },
+  FORGE_DENIED: {
+    retry: 'manual',
+    help: "replace the token, or grant it the access named above; docs/forges.md lists each forge's scopes",
+  },
+  FORGE_REFUSED: {
+    retry: 'manual',
+    help: "see the forge's error above, and check `kind`, `url` and `repository` in the source's `forge` settings",
+  },
   NOT_VERIFIED: {
     retry: 'manual',
     help: 'sign the commit with a key that may deploy. For an older commit under `trust.deploy: all`, review it, push a signed commit on top and run `windlass trust accept TIP`. The last verified commit keeps running',

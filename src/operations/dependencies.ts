@@ -3,6 +3,7 @@
 import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { Forge } from '../ports/forge.ts';
 import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
@@ -56,6 +57,8 @@ export interface Dependencies extends NodePorts {
   /** Encrypts exported secrets and decrypts imported ones. */
   readonly envelope?: Envelope;
   readonly source: Source;
+  /** The API of the server that hosts the source, if the settings name one. */
+  readonly forge: Forge | null;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

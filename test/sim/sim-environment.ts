@@ -13,6 +13,7 @@ import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
 import { needsWork } from '../../src/operations/reconcile/needs-work.ts';
+import type { Forge } from '../../src/ports/forge.ts';
 import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
@@ -34,6 +35,8 @@ export class SimEnvironment {
   readonly source = new MemorySource();
   readonly hidden: string[] = [];
   hostFiles = new LocalHostFiles();
+  /** Takes effect at the next `crash()`. */
+  forge: Forge | null = null;
   deps: SimDependencies;
   ctx: OperationContext;
 
@@ -61,6 +64,7 @@ export class SimEnvironment {
       archives: null,
       trust: null,
       source: this.source,
+      forge: this.forge,
       settings: {
         stateDir: this.dir,
         settleMs: 1_000,

@@ -90,6 +90,10 @@ export const FAULT_REASONS = {
   SIGNING_FAILED: 'Failed',
   CLONE_REFUSED: 'Failed',
   NOT_FOUND: 'Failed',
+  FORGE_UNREACHABLE: 'Failed',
+  FORGE_RATE_LIMITED: 'Failed',
+  FORGE_DENIED: 'Failed',
+  FORGE_REFUSED: 'Failed',
   USAGE: 'Failed',
 } as const satisfies Record<FaultCode, Reason>;
 
