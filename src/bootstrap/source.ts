@@ -25,6 +25,7 @@ export function openConfiguredSource(
     clock,
     programs: { run, spawnStream },
     tags: Boolean(options.trust?.anchor),
+    verifiesTagName: (options.trust?.deploy ?? 'none') !== 'none',
     credentials: createCredentialReader(options.access ?? {}, process.env),
     network: {
       ...readNetworkEnvironment(),

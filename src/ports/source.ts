@@ -27,6 +27,14 @@ export interface SignedObject {
   readonly oid: string;
   readonly type: 'commit' | 'tag';
   readonly bytes: Uint8Array;
+  /** See `ListedTag`. The statement index sets it. */
+  readonly ref?: string | undefined;
+}
+
+export interface ListedTag {
+  readonly oid: string;
+  /** Set only if no ref has the tag's own name: a full ref that points to it, so that verification can refuse it. */
+  readonly ref?: string;
 }
 
 export interface Source {
@@ -46,11 +54,11 @@ export interface Source {
   /** Lists the commits that are reachable from `tip` but not from `without`. Throws GIT_TOO_LARGE above `limit`. */
   commitsSince(tip: string, without: string | null, limit: number): Promise<readonly string[]>;
   /**
-   * Lists the IDs of the annotated tags below `refs/tags/windlass/` as of the last fetch, if the source was opened with
+   * Lists the annotated tags below `refs/tags/windlass/` as of the last fetch, if the source was opened with
    * `tags`. The list is never partial: it throws GIT_TOO_LARGE for too many tags, and GIT_UNREACHABLE if they cannot be
    * fetched.
    */
-  tags(): Promise<readonly string[]>;
+  tags(): Promise<readonly ListedTag[]>;
   /** Protects a commit from garbage collection while a stack uses it. `name` identifies the pin. */
   pin(name: string, commit: string): Promise<void>;
   /** Returns the render overrides of a synthetic commit that was built from an archive, or null if it has none. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { Fault } from '../../src/core/fault.ts';
 import type { Listing, TreeEntry } from '../../src/core/state/listing.ts';
-import type { CommitFacts, SignedObject, Source, SourceSpec } from '../../src/ports/source.ts';
+import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../src/ports/source.ts';
 
 type Tree = Readonly<Record<string, string>>;
 
@@ -112,7 +112,7 @@ export class MemorySource implements Source {
     return [...seen];
   }
 
-  async tags(): Promise<readonly string[]> {
+  async tags(): Promise<readonly ListedTag[]> {
     return [];
   }
 

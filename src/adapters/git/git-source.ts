@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { CommitFacts, SignedObject, Source, SourceSpec } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../ports/source.ts';
 import { ProcessError, type Programs, run, spawnStream } from '../process/run.ts';
 import { listUncommitted, snapshotWorktree } from './clone/worktree.ts';
 import { ClientFetcher } from './fetch/client-fetch.ts';
@@ -26,6 +26,7 @@ import {
   parseRemoteRefs,
   type RefHints,
   type RemoteRefs,
+  refuseRenamedTag,
   withChosenRef,
 } from './tracked-ref.ts';
 
@@ -57,6 +58,8 @@ export interface SourceOptions extends RefHints {
   readonly programs?: Programs;
   /** Also fetches the tags under `refs/tags/windlass/`, which may contain signed statements. */
   readonly tags?: boolean;
+  /** If the tracked ref is a signed tag, refuses one that was signed under another name. */
+  readonly verifiesTagName?: boolean;
   /** Proxy and certificate variables for HTTP(S). They default to those of this process. */
   readonly network?: Readonly<Record<string, string>>;
   /** `none` behaves as if git were not installed. The default is `detect`. */
@@ -190,7 +193,7 @@ class GitSource implements Source {
     return (await this.#open()).history.commitsSince(tip, since, maxCommits);
   }
 
-  async tags(): Promise<readonly string[]> {
+  async tags(): Promise<readonly ListedTag[]> {
     return this.#options.tags ? (await this.#open()).history.listStatementTags() : [];
   }
 
@@ -398,6 +401,7 @@ class GitSource implements Source {
       if (type !== 'tag' || target === undefined || depth >= MAX_TAG_DEPTH) {
         throw new Fault('GIT_REFUSED', `${this.spec.name}: ${this.#ref} points to a ${type}, not a commit`);
       }
+      if (depth === 0 && this.#options.verifiesTagName) await refuseRenamedTag(this.spec.name, this.#ref, bytes);
       oid = target;
     }
     if (oid === previousTip) return oid;

@@ -1,12 +1,13 @@
 // Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
 import { Fault } from '../../core/fault.ts';
-import type { CommitFacts } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import { toGitProcessFault } from './git-fault.ts';
 import { TAG_REFS } from './mirror.ts';
 import { isOid, type ObjectReader, requireOid } from './objects/object-reader.ts';
 import { parseCommitFacts, parseParentsLeniently } from './objects/parse-commit.ts';
+import { parseTagListing, TAG_LISTING_FORMAT } from './tag-listing.ts';
 
 export const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
 const MAX_TAGS = 10_000;
@@ -78,19 +79,24 @@ export class MirrorHistory {
     return listed.filter(isOid);
   }
 
-  async listStatementTags(): Promise<readonly string[]> {
+  async listStatementTags(): Promise<readonly ListedTag[]> {
     const { hasClient } = this.#options;
     // Any tag may contain a rejection, so fail instead of returning an incomplete list.
     if (!hasClient)
       throw new Fault('GIT_UNREACHABLE', `${this.#options.name}: install git (2.29 or newer) to fetch statement tags`);
-    const format = '--format=%(objecttype) %(objectname)';
-    const listed = await this.#queryGit(['for-each-ref', `--count=${MAX_TAGS + 1}`, format, '--', TAG_REFS]);
+    const listed = await this.#queryGit([
+      'for-each-ref',
+      `--count=${MAX_TAGS + 1}`,
+      TAG_LISTING_FORMAT,
+      '--',
+      TAG_REFS,
+    ]);
     if (listed.length > MAX_TAGS)
       throw new Fault(
         'GIT_TOO_LARGE',
         `${this.#options.name}: there are more than ${MAX_TAGS} tags under refs/tags/windlass/; delete those of finished requests`,
       );
-    return listed.flatMap((line) => /^tag ([0-9a-f]{40})$/.exec(line)?.[1] ?? []);
+    return parseTagListing(listed, (ref) => `refs/tags/windlass/${ref.slice(TAG_REFS.length)}`);
   }
 
   async #readCommit(id: string): Promise<CommitFacts> {

@@ -1,5 +1,7 @@
 // Decides which ref a source follows when the configuration gives a short name or none. The choice is stored with each accepted
 // commit, so that deleting or adding a ref on the remote never moves a deployed fleet to another one.
+import { Fault } from '../../core/fault.ts';
+import { isTagNamedBy } from '../../core/trust/signature/tag-name.ts';
 import type { SourceSpec } from '../../ports/source.ts';
 import { parseRef } from './source-address.ts';
 
@@ -55,4 +57,23 @@ export function parseRemoteRefs(output: string): RemoteRefs {
     names: output.split('\n').flatMap((line) => /^[0-9a-f]+\t(.+)$/.exec(line)?.[1] ?? []),
     defaultBranch: /^ref: (refs\/heads\/\S+)\tHEAD$/m.exec(output)?.[1] ?? null,
   };
+}
+
+/** Throws GIT_REFUSED if `ref` points to a signed tag of another name, such as an older release. */
+export async function refuseRenamedTag(source: string, ref: string, tag: Uint8Array): Promise<void> {
+  const { readGitObject } = await import('../../core/trust/signature/git-object.ts');
+  const parsed = readGitObject('tag', tag, { strict: false });
+  if (parsed.kind === 'refused')
+    throw new Fault('GIT_REFUSED', `${source}: ${ref} points to a malformed tag (${parsed.reason})`, {
+      data: { reason: parsed.reason, cure: 'create the tag again with git tag -f, and push it' },
+    });
+  const { object } = parsed;
+  if (object.kind !== 'tag' || object.signature === null || isTagNamedBy(object.name, ref)) return;
+  throw new Fault(
+    'GIT_REFUSED',
+    `${source}: ${ref} points to a tag that was signed as ${JSON.stringify(object.name)}`,
+    {
+      data: { reason: 'tag-name-mismatch', cure: 'sign a tag under the tracked name with git tag -s -f, and push it' },
+    },
+  );
 }

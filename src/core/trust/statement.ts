@@ -252,7 +252,9 @@ export function verifyStatement(
   if (parse.kind === 'none') return Promise.resolve({ kind: 'none', oid: object.oid });
   if (parse.kind === 'refused') return Promise.resolve(refuse(parse.reason, parse.detail));
   const { claims, carrier, datedMs } = parse;
-  return verifyObjectSignature(object, signers.roots, now, {
+  // A cancellation counts under any tag name. Otherwise renaming its tag would let the request run.
+  const isCancellation = claims.type === 'reject' || claims.type === 'withdraw';
+  return verifyObjectSignature(isCancellation ? { ...object, ref: undefined } : object, signers.roots, now, {
     strict: true,
     skewSeconds: clockSkewMs / 1000,
     maxBytes: MAX_STATEMENT_BYTES,

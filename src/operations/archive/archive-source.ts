@@ -4,7 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { Listing, TreeEntry } from '../../core/state/listing.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import type { CommitFacts, SignedObject, Source } from '../../ports/source.ts';
+import type { CommitFacts, ListedTag, SignedObject, Source } from '../../ports/source.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readArchiveBlob } from './read-archive.ts';
@@ -100,7 +100,7 @@ export class ArchiveSource implements Source {
     return this.#upstream.commitsSince(tip, without, limit);
   }
 
-  tags(): Promise<readonly string[]> {
+  tags(): Promise<readonly ListedTag[]> {
     return this.#upstream.tags();
   }
 

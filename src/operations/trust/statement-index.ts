@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
-import type { SignedObject } from '../../ports/source.ts';
+import type { ListedTag, SignedObject } from '../../ports/source.ts';
 import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
@@ -65,28 +65,30 @@ async function scanTags(
   deps: Dependencies,
   stored: readonly StatementEntry[],
 ): Promise<{ readonly entries: readonly StatementEntry[]; readonly incomplete: Fault | null }> {
-  let oids: readonly string[];
+  let tags: readonly ListedTag[];
   try {
-    oids = await deps.source.tags();
+    tags = await deps.source.tags();
   } catch (error) {
     if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_UNREACHABLE'))
       return { entries: stored, incomplete: error };
     throw error;
   }
-  const present = new Set(oids);
-  const known = new Set(stored.map((entry) => entry.oid));
-  if (present.size === known.size && oids.every((oid) => known.has(oid))) return { entries: stored, incomplete: null };
+  const present = new Map(tags.map((tag) => [tag.oid, tag]));
+  const isUnchanged = ({ oid, ref }: StatementEntry): boolean => present.has(oid) && present.get(oid)?.ref === ref;
+  const kept = stored.filter(isUnchanged);
+  if (kept.length === stored.length && kept.length === present.size) return { entries: stored, incomplete: null };
+  const known = new Set(kept.map((entry) => entry.oid));
   // New tags go first regardless of their names, so that a signature pushed after a flood is still read.
-  const unknown = [...present].filter((oid) => !known.has(oid));
+  const unknown = [...present.keys()].filter((oid) => !known.has(oid));
   const newEntries: StatementEntry[] = [];
-  for await (const entry of indexObjects(deps, unknown)) newEntries.push(entry);
-  return { entries: [...newEntries, ...stored.filter((entry) => present.has(entry.oid))], incomplete: null };
+  for await (const entry of indexObjects(deps, unknown)) newEntries.push({ ...entry, ...present.get(entry.oid) });
+  return { entries: [...newEntries, ...kept], incomplete: null };
 }
 
 async function* indexObjects(deps: Dependencies, oids: readonly string[]): AsyncGenerator<StatementEntry> {
   for (let offset = 0; offset < oids.length; offset += READ_CONCURRENCY) {
     const batch = oids.slice(offset, offset + READ_CONCURRENCY);
-    const objects = await Promise.all(batch.map((oid) => tryReadObject(deps, oid)));
+    const objects = await Promise.all(batch.map((oid) => tryReadObject(deps, { oid })));
     for (const [index, oid] of batch.entries()) yield indexObject(oid, objects[index] ?? null);
   }
 }
@@ -107,11 +109,11 @@ export async function readStatementsUpToLimit(
 ): Promise<ReadonlyMap<string, SignedObject>> {
   const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
-  for (const { oid } of entries.slice(0, MAX_PARTIAL_READ_COUNT)) {
-    const object = await tryReadObject(deps, oid);
+  for (const entry of entries.slice(0, MAX_PARTIAL_READ_COUNT)) {
+    const object = await tryReadObject(deps, entry);
     if (object === null || sizeBytes + object.bytes.length > MAX_PARTIAL_READ_BYTES) continue;
     sizeBytes += object.bytes.length;
-    objects.set(oid, object);
+    objects.set(entry.oid, object);
   }
   return objects;
 }
@@ -123,8 +125,8 @@ export async function readAllStatements(
 ): Promise<ReadonlyMap<string, SignedObject>> {
   const objects = new Map<string, SignedObject>();
   let sizeBytes = 0;
-  for (const { oid } of entries) {
-    const object = await tryReadObject(deps, oid);
+  for (const entry of entries) {
+    const object = await tryReadObject(deps, entry);
     if (object === null) continue;
     sizeBytes += object.bytes.length;
     if (sizeBytes > MAX_TOTAL_STATEMENT_BYTES)
@@ -132,7 +134,7 @@ export async function readAllStatements(
         'GIT_TOO_LARGE',
         `the statements for this commit exceed ${MAX_TOTAL_STATEMENT_BYTES / 1024 / 1024} MiB in total; remove finished requests`,
       );
-    objects.set(oid, object);
+    objects.set(entry.oid, object);
   }
   return objects;
 }
@@ -147,7 +149,7 @@ export async function* readStatementBatches(
     const objects: SignedObject[] = [];
     for (let from = 0; from < batch.length; from += READ_CONCURRENCY)
       for (const object of await Promise.all(
-        batch.slice(from, from + READ_CONCURRENCY).map(({ oid }) => tryReadObject(deps, oid)),
+        batch.slice(from, from + READ_CONCURRENCY).map((entry) => tryReadObject(deps, entry)),
       ))
         if (object !== null) objects.push(object);
     yield objects;
@@ -186,9 +188,10 @@ export async function readFileAtStatement(
 const UNUSABLE_FILE_FAULTS: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUSED', 'TREE_REFUSED']);
 
 /** Returns null for an oversized object or one of another type, so that it cannot abort the scan. */
-async function tryReadObject({ source }: Dependencies, oid: string): Promise<SignedObject | null> {
+async function tryReadObject({ source }: Dependencies, { oid, ref }: ListedTag): Promise<SignedObject | null> {
   try {
-    return await source.object(oid);
+    const object = await source.object(oid);
+    return ref === undefined ? object : { ...object, ref };
   } catch (error) {
     if (error instanceof Fault && (error.code === 'GIT_TOO_LARGE' || error.code === 'GIT_REFUSED')) return null;
     throw error;

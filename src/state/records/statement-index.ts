@@ -6,6 +6,8 @@ export interface StatementEntry {
   readonly isPolicy: boolean;
   /** The digests of the files that the object refers to. The list is empty for an ordinary tag. */
   readonly subjects: readonly string[];
+  /** The ref of a tag that exists only under another name than its own. */
+  readonly ref?: string;
 }
 
 export interface StatementIndex {

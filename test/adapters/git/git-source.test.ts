@@ -734,8 +734,8 @@ describe('statement tags', () => {
     repository.git('tag', '-a', '-m', 'said', 'windlass/reject/one');
     const source = openHere({ tags: true });
     await source.fetch();
-    expect(await source.tags()).toEqual([repository.git('rev-parse', 'windlass/reject/one')]);
-    const [oid] = await source.tags();
+    expect(await source.tags()).toEqual([{ oid: repository.git('rev-parse', 'windlass/reject/one') }]);
+    const oid = (await source.tags())[0]?.oid;
     execFileSync('git', ['update-ref', '--stdin'], {
       cwd: mirror,
       input: Array.from({ length: 10_000 }, (_, index) => `create refs/windlass/tags/a${index} ${oid}\n`).join(''),

@@ -15,6 +15,8 @@ export interface RawObject {
   readonly oid: string;
   readonly type: string;
   readonly bytes: Uint8Array;
+  /** The full ref, if the revision is just the name of one. */
+  readonly ref?: string;
 }
 
 export interface RawObjectRefusal {
@@ -52,6 +54,11 @@ interface Repository {
   readonly objects: InProcessReader;
 }
 
+interface ResolvedRev {
+  readonly oid: string;
+  readonly ref?: string;
+}
+
 class RevisionError extends Error {
   readonly reason: RawObjectRefusal['reason'];
   readonly oid: string | null;
@@ -71,8 +78,8 @@ export function openRawObjects(directory: string): RawObjectReader {
       try {
         repository ??= openRepository(directory);
         if (repository instanceof RevisionError) throw repository;
-        const oid = await resolveRev(repository, rev);
-        return await readRaw(repository, oid);
+        const { oid, ref } = await resolveRev(repository, rev);
+        return { ...(await readRaw(repository, oid)), ...(ref === undefined ? {} : { ref }) };
       } catch (error) {
         if (error instanceof RevisionError)
           return { kind: 'refused', reason: error.reason, detail: error.message, oid: error.oid };
@@ -150,9 +157,11 @@ function readObjectFormat(configFile: string): string {
 }
 
 /** Supports full and abbreviated IDs, HEAD and ref names, followed by any of `~N`, `^N`, `^{}` and `^{commit}`. */
-async function resolveRev(repository: Repository, rev: string): Promise<string> {
+async function resolveRev(repository: Repository, rev: string): Promise<ResolvedRev> {
   const split = /^(.*?)((?:~[0-9]*|\^[0-9]*|\^\{(?:commit)?\})*)$/s.exec(rev)!;
-  let oid = await resolveName(repository, split[1]!);
+  const named = await resolveName(repository, split[1]!);
+  if (split[2] === '') return named;
+  let { oid } = named;
   for (const [step] of split[2]!.matchAll(/~[0-9]*|\^\{(?:commit)?\}|\^[0-9]*/g)) {
     const isPeel = step.startsWith('^{');
     const count = step.length === 1 || isPeel ? 1 : Number(step.slice(1));
@@ -161,19 +170,19 @@ async function resolveRev(repository: Repository, rev: string): Promise<string> 
     if (step[0] === '^') oid = await readParent(repository, oid, count);
     else for (let back = 0; back < count; back++) oid = await readParent(repository, oid, 1);
   }
-  return oid;
+  return { oid };
 }
 
-async function resolveName(repository: Repository, name: string): Promise<string> {
-  if (OID.test(name)) return name;
-  if (/^[0-9A-Fa-f]{40}$/.test(name)) return name.toLowerCase();
+async function resolveName(repository: Repository, name: string): Promise<ResolvedRev> {
+  if (OID.test(name)) return { oid: name };
+  if (/^[0-9A-Fa-f]{40}$/.test(name)) return { oid: name.toLowerCase() };
   if (/^[0-9A-Fa-f]{64}$/.test(name))
     throw new RevisionError('sha256-repository', 'SHA-256 object IDs are not supported');
   if (isRefName(name)) {
-    const oid = await resolveRefName(repository, name === '@' ? 'HEAD' : name);
-    if (oid !== null) return oid;
+    const resolved = await resolveRefName(repository, name === '@' ? 'HEAD' : name);
+    if (resolved !== null) return resolved;
   }
-  if (/^[0-9A-Fa-f]{4,39}$/.test(name)) return expandPrefix(repository, name.toLowerCase());
+  if (/^[0-9A-Fa-f]{4,39}$/.test(name)) return { oid: await expandPrefix(repository, name.toLowerCase()) };
   throw new RevisionError('unknown-rev', 'no such object or ref');
 }
 
@@ -184,12 +193,12 @@ function isRefName(name: string): boolean {
   return name.split('/').every((part) => part !== '' && !part.startsWith('.') && !part.endsWith('.lock'));
 }
 
-async function resolveRefName(repository: Repository, name: string): Promise<string | null> {
+async function resolveRefName(repository: Repository, name: string): Promise<ResolvedRev | null> {
   let ref = name;
   if (name === 'HEAD') {
     const head = readText(path.join(repository.gitDir, 'HEAD')).trim();
     ref = head.startsWith('ref: ') ? head.slice('ref: '.length).trim() : head;
-    if (OID.test(ref)) return ref;
+    if (OID.test(ref)) return { oid: ref };
     if (!isRefName(ref)) return null;
   }
   // Only upper-case names such as FETCH_HEAD are refs at the top level; `config` and `description` are not.
@@ -214,7 +223,7 @@ async function resolveRefName(repository: Repository, name: string): Promise<str
     try {
       if (isSpecialFile(candidate)) continue;
       const oid = await resolveRef({ fs, gitdir: repository.commonDir, ref: candidate });
-      if (OID.test(oid)) return oid;
+      if (OID.test(oid)) return candidate.startsWith('refs/') ? { oid, ref: candidate } : { oid };
     } catch {
       // This candidate does not resolve, so try the next one.
     }

@@ -159,10 +159,10 @@ function applyKeyRules(candidate: Candidate, fields: SignatureFields, input: Ope
   if (signedAt >= expires) return refuse('key-expired');
   const signatureExpires = fields.expiresAfter === null ? Infinity : signedAt + fields.expiresAfter;
   if (objectTime >= signatureExpires) return refuse('signature-expired');
+  if (now >= signatureExpires) return refuse('signature-expired-since');
 
   if (revocations.length > 0) return { reason: 'key-retired-since', detail: '' };
   if (now >= expires) return { reason: 'key-expired-since', detail: '' };
-  if (now >= signatureExpires) return { reason: 'signature-expired-since', detail: '' };
   return { reason: 'ok', detail: '' };
 }
 

@@ -219,7 +219,10 @@ function checkAdminSignatures(
   });
 }
 
-/** Returns the distinct principals who signed, using the keys of one policy version. */
+/**
+ * Returns the distinct principals who signed, using the keys of one policy version. `includeExpired` asks who ever
+ * signed, so it also counts tags that have since been renamed.
+ */
 export function findSigners(
   { anchor, now }: PolicyChainInput,
   objects: readonly RawGitObject[],
@@ -234,7 +237,8 @@ export function findSigners(
     statement.environment === anchor.environment &&
     statement.policy === effective.sha256 &&
     (includeExpired || statement.expiresMs > now.getTime());
-  return Promise.all(objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs))).then(
+  const candidates = includeExpired ? objects.map((object) => ({ ...object, ref: undefined })) : objects;
+  return Promise.all(candidates.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs))).then(
     (readings) =>
       new Set(
         readings.flatMap((reading) =>

@@ -199,7 +199,10 @@ function readAuthor(header: HeaderSpan, strict: boolean): GitPerson | null {
   return PERSON.test(value) ? readPerson(header) : null;
 }
 
-/** Parses an annotated tag; throws Refusal. `strict` demands a tagger, a commit as target and no further headers. */
+/**
+ * Parses an annotated tag; throws Refusal. `strict` demands a tagger, a commit as target, no further headers and a
+ * single armor block.
+ */
 export function parseTag(content: Uint8Array, options: { readonly strict: boolean }): GitTag {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   const { headers, bodyStart } = splitHeaders(bytes);
@@ -218,15 +221,16 @@ export function parseTag(content: Uint8Array, options: { readonly strict: boolea
   const taggerHeader = taken.get('tagger')?.[0];
   const tagger = taggerHeader ? readPerson(taggerHeader) : null;
 
-  // Git uses the last armor block as the signature, but other parsers may pick a different one.
+  // As in git, the last armor block is the signature and earlier ones are part of the signed message.
   const starts = findArmorStarts(bytes);
-  if (starts.length > 1) throw new Refusal('several-signatures', `${starts.length} armor lines in the tag`);
-  const start = starts[0];
-  if (start !== undefined && start < bodyStart)
+  const start = starts.at(-1);
+  if (starts.some((offset) => offset < bodyStart))
     throw new Refusal('malformed-header', 'an armor line among the headers');
   const message = bytes.subarray(bodyStart, start ?? bytes.length);
 
   if (options.strict) {
+    // Other parsers may pick the first block, and a statement must read the same in every tool.
+    if (starts.length > 1) throw new Refusal('several-signatures', `${starts.length} armor lines in the tag`);
     if (!tagger) throw new Refusal('no-date');
     if (targetType !== 'commit') throw new Refusal('tag-target', targetType);
     if (rest.length > 0) throw new Refusal('extra-tag-header', quote(rest[0]!.name));

@@ -23,7 +23,6 @@ export const SIGNATURE_REASONS = {
   ),
   'key-expired-since': history('The OpenPGP key or signing subkey expired after signing; extend it and sign again.'),
   'key-retired-since': history('The key was revoked later as superseded or retired; sign again with its successor.'),
-  'signature-expired-since': history('The signature has expired; sign again.'),
 
   // The revision and the repository.
   'unknown-rev': invalid('No object, ref or tag has this name in the repository.'),
@@ -55,6 +54,9 @@ export const SIGNATURE_REASONS = {
   'no-signature': invalid('The object is not signed.'),
   'several-signatures': invalid('The object carries more than one signature.'),
   'extra-signature-header': invalid('The object has an unexpected header that starts with gpgsig.'),
+  'tag-name-mismatch': invalid(
+    'The tag was signed under another name than its ref; push it under its own name, or sign a new tag.',
+  ),
 
   // The strict format rules for statements.
   'not-single-parent': invalid(
@@ -124,6 +126,7 @@ export const SIGNATURE_REASONS = {
   ),
   'key-expired': invalid('The key, certificate or allowed_signers line had already expired at the date of the object.'),
   'signature-expired': invalid('The signature had expired at the date of the object.'),
+  'signature-expired-since': invalid('The signature has expired; sign again.'),
   'signature-date-mismatch': invalid(
     'The signature was made more than 300 s from the date of the committer or tagger.',
   ),

@@ -14,9 +14,10 @@ import { findSshKeyWeakness } from '../ssh/ssh-key.ts';
 import { parseSshSignature, type SshSignature, verifySshSignature } from '../ssh/ssh-signature.ts';
 import { detectSignatureFormat, unarmor } from './armor.ts';
 import { type GitCommit, type GitTag, objectId, parseCommit, parseTag } from './git-object.ts';
-import { Refusal } from './refusal.ts';
+import { quote, Refusal } from './refusal.ts';
 import { isCertificateRevoked, isKeyRevoked, type RevocationList } from './revocation-list.ts';
 import { type ReasonCode, type RefusalCode, SIGNATURE_REASONS, type Verdict } from './signature-reasons.ts';
+import { isTagNamedBy } from './tag-name.ts';
 import type { TrustRoots } from './trust-roots.ts';
 
 export interface RawGitObject {
@@ -25,6 +26,8 @@ export interface RawGitObject {
   readonly type: string;
   /** The raw content, without git's `type size NUL` header. */
   readonly bytes: Uint8Array;
+  /** The full ref through which a tag was found, which verification compares with the tag's signed name. */
+  readonly ref?: string | undefined;
 }
 
 export interface VerifySignatureOptions {
@@ -145,6 +148,8 @@ function checkObject(
   findings.payloadSha256 = createHash('sha256').update(parsed.payload).digest('hex');
   if (!parsed.signature) throw new Refusal('no-signature');
   findings.format = detectSignatureFormat(parsed.signature);
+  if (parsed.kind === 'tag' && object.ref !== undefined && !isTagNamedBy(parsed.name, object.ref))
+    throw new Refusal('tag-name-mismatch', `${quote(object.ref)} points to the tag ${quote(parsed.name)}`);
   const person = parsed.kind === 'commit' ? parsed.committer : parsed.tagger;
   if (!person) throw new Refusal('no-date');
   const unarmored = unarmor(parsed.signature, { strict });

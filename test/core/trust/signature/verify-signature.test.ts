@@ -298,7 +298,7 @@ const OBJECTS: readonly Row[] = [
   ],
   [
     'a tag with two armors',
-    'several-signatures',
+    'bad-signature',
     () => ({
       type: 'tag',
       bytes: Buffer.concat([tagPayload(), Buffer.from(m.sshSign('alice', tagPayload()).repeat(2))]),
