@@ -273,6 +273,10 @@ export const FAULTS = {
     help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. No commit or tag was created',
   },
   CLONE_REFUSED: { retry: 'manual', help: 'fix the problem in your clone and try again; no commit or tag was created' },
+  REMOTE_FAILED: {
+    retry: 'manual',
+    help: 'check that `git fetch` works here without a prompt, with an SSH agent or a credential helper, then run the command again',
+  },
   NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
   USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;

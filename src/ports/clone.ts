@@ -1,5 +1,6 @@
 // The operator's local clone, in which statements are signed with their own git configuration.
-// It never pushes, fetches, rewrites history or discards local changes.
+// It never rewrites history or discards local changes.
+import type { CloneRemote } from './clone-remote.ts';
 
 export interface CloneHead {
   /** The full commit ID, or null before the first commit. */
@@ -114,4 +115,19 @@ export interface Clone {
   commit(input: NewCommit): Promise<string>;
   /** Creates a signed annotated tag and returns the tag object's ID. Throws SIGNING_FAILED or CLONE_REFUSED. */
   tag(input: NewTag): Promise<string>;
+  /** Lists the refs below a prefix such as `refs/tags/windlass/`, by their names without that prefix. */
+  refs(prefix: string): Promise<readonly { readonly name: string; readonly oid: string }[]>;
+  /** Points a full ref name at an object, or deletes the ref if `oid` is null. */
+  setRef(ref: string, oid: string | null): Promise<void>;
+  /** Returns the blob ID of the path in each commit, or null where it is not a file. */
+  findBlobs(commits: readonly string[], path: string): Promise<readonly (string | null)[]>;
+  /** Fast-forwards the checked-out branch. Returns false if git refuses, for example to protect local changes. */
+  fastForward(commit: string): Promise<boolean>;
+  /**
+   * Returns a view in which HEAD is detached at `commit`, and whose statements include those in the history of `others`.
+   * Its `commit` only writes the object, and changes no ref or file.
+   */
+  at(commit: string, others?: readonly string[]): Promise<Clone>;
+  /** Opens the named remote, by default `origin` or the only one. Returns null if the clone has no remote. */
+  remote(name?: string): Promise<CloneRemote | null>;
 }

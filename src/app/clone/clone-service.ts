@@ -24,6 +24,7 @@ import { type DeclaredVolumes, readDeclaredVolumes } from './declared-volumes.ts
 import { listTrustChanges, type TrustChanges } from './trust-changes.ts';
 
 export type { Clone, CloneFile, SigningConfig } from '../../ports/clone.ts';
+export type { CloneRemote, PushInput } from '../../ports/clone-remote.ts';
 
 const NONCE_BYTES = 16;
 
@@ -67,6 +68,8 @@ export interface StatementInput {
   /** Files to include in the signed commit. */
   readonly files?: readonly CloneFile[];
   readonly branch?: string;
+  /** The name of a tag on the new commit that repeats the statement, so that it survives a squash or rebase. */
+  readonly twinTag?: string;
   /** If set, the statement is a tag on the given commit instead of a new commit. */
   readonly tag?: { readonly name: string; readonly commit: string };
 }
@@ -92,6 +95,16 @@ export class CloneService {
 
   generateSuffix(): string {
     return randomBytes(2).toString('hex');
+  }
+
+  /** Returns a new tag name. Its random end keeps simultaneous signers from choosing the same one. */
+  generateTagName(type: StatementType, id: string): string {
+    return `windlass/${type}/${id}/${randomBytes(6).toString('hex')}`;
+  }
+
+  /** Returns a service that works on `commit` and leaves the checkout alone. See `Clone.at`. */
+  async at(commit: string, others: readonly string[] = []): Promise<CloneService> {
+    return new CloneService(await this.clone.at(commit, others), this.#nowMs);
   }
 
   /** Returns HEAD. Throws CLONE_REFUSED if there is no commit yet, or during a merge, rebase or cherry-pick. */
@@ -151,9 +164,15 @@ export class CloneService {
     });
     if (input.tag !== undefined) return { oid: await this.clone.tag({ ...input.tag, message }) };
     const { files = [], branch } = input;
-    return {
-      oid: await this.clone.commit({ message, files, sign: true, ...(branch === undefined ? {} : { branch }) }),
-    };
+    const oid = await this.clone.commit({ message, files, sign: true, ...(branch === undefined ? {} : { branch }) });
+    // The same nonce makes the commit and the tag count once.
+    if (input.twinTag !== undefined)
+      await this.clone.tag({ name: input.twinTag, commit: oid, message }).catch((cause: unknown) => {
+        if (!(cause instanceof Fault)) throw cause;
+        const outcome = `commit ${oid.slice(0, 12)} was signed, but its tag was not, so a squash would lose it`;
+        throw new Fault(cause.code, `${outcome}: ${cause.message}`, { cause, data: cause.data });
+      });
+    return { oid };
   }
 
   /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */

@@ -89,6 +89,7 @@ export const FAULT_REASONS = {
   PAYLOAD_NO_WAY: 'Failed',
   SIGNING_FAILED: 'Failed',
   CLONE_REFUSED: 'Failed',
+  REMOTE_FAILED: 'Failed',
   NOT_FOUND: 'Failed',
   FORGE_UNREACHABLE: 'Failed',
   FORGE_RATE_LIMITED: 'Failed',

@@ -13,7 +13,9 @@ import type {
   NewCommit,
   NewTag,
 } from '../../../ports/clone.ts';
+import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import { type Run, run } from '../../process/run.ts';
+import { openRemote } from './remote.ts';
 import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
 
@@ -85,26 +87,44 @@ interface BatchObject {
 
 const isCommitOrTag = (object: BatchObject): object is CloneObject => object.type === 'commit' || object.type === 'tag';
 
+interface CloneLocation {
+  readonly folder: string;
+  readonly gitDir: string;
+  readonly isShallow: boolean;
+  /** Set in a view that `at` returned. */
+  readonly view?: { readonly commit: string; readonly others: readonly string[] };
+}
+
 class GitClone implements Clone {
   readonly folder: string;
   readonly isShallow: boolean;
   readonly #gitDir: string;
+  readonly #view: CloneLocation['view'];
   readonly #git: CloneGit;
   readonly #system: Pick<CloneOptions, 'run' | 'env'>;
 
-  constructor(
-    location: { readonly folder: string; readonly gitDir: string; readonly isShallow: boolean },
-    git: CloneGit,
-    system: Pick<CloneOptions, 'run' | 'env'>,
-  ) {
+  constructor(location: CloneLocation, git: CloneGit, system: Pick<CloneOptions, 'run' | 'env'>) {
     this.folder = location.folder;
     this.isShallow = location.isShallow;
     this.#gitDir = location.gitDir;
+    this.#view = location.view;
     this.#git = git;
     this.#system = system;
   }
 
+  async at(commit: string, others: readonly string[] = []): Promise<Clone> {
+    // A fetch may have completed the history since this clone was opened.
+    const isShallow = this.isShallow && (await this.#git.find(['rev-parse', '--is-shallow-repository'])) === 'true';
+    const location = { folder: this.folder, gitDir: this.#gitDir, isShallow, view: { commit, others } };
+    return new GitClone(location, this.#git, this.#system);
+  }
+
+  remote(name?: string): Promise<CloneRemote | null> {
+    return openRemote(this.#git, { ...this.#system, folder: this.folder }, name);
+  }
+
   async head(): Promise<CloneHead> {
+    if (this.#view) return { commit: this.#view.commit, branch: null, isBusy: false };
     const [commit, branch, ...busy] = await Promise.all([
       this.#git.tryRun(['rev-parse', '--verify', '--quiet', 'HEAD^{commit}']),
       this.#git.tryRun(['symbolic-ref', '--quiet', 'HEAD']),
@@ -153,7 +173,8 @@ class GitClone implements Clone {
   }
 
   async listFileCommits(path: string): Promise<readonly string[]> {
-    const { stdout } = await this.#git.run(['rev-list', '-10', 'HEAD', '--', toLiteralPathspec(path)]);
+    const head = this.#view?.commit ?? 'HEAD';
+    const { stdout } = await this.#git.run(['rev-list', '-10', head, '--', toLiteralPathspec(path)]);
     return stdout.split('\n').filter((line) => line !== '');
   }
 
@@ -224,7 +245,14 @@ class GitClone implements Clone {
 
   async statements(commit: string): Promise<readonly CloneObject[]> {
     const [commits, tags] = await Promise.all([
-      this.#git.run(['rev-list', `--max-count=${MAX_STATEMENTS}`, `--grep=${TRAILER}`, '--end-of-options', commit]),
+      this.#git.run([
+        'rev-list',
+        `--max-count=${MAX_STATEMENTS}`,
+        `--grep=${TRAILER}`,
+        '--end-of-options',
+        commit,
+        ...(this.#view?.others ?? []),
+      ]),
       this.#git.run([
         'for-each-ref',
         '--format=%(objecttype) %(objectname)',
@@ -278,24 +306,17 @@ class GitClone implements Clone {
   }
 
   async commit({ message, files, sign, branch }: NewCommit): Promise<string> {
+    if (this.#view) return this.#writeCommit(this.#view.commit, await this.#writeBlobs(files), { message, sign });
     const head = await this.head();
     const ref = branch === undefined ? head.branch : `refs/heads/${branch}`;
-    if (head.commit === null || ref === null)
-      throw new Fault('CLONE_REFUSED', 'cannot commit: check out a branch that has at least one commit');
+    if (ref === null) throw new Fault('CLONE_REFUSED', 'cannot commit: check out a branch first');
     // Check the lock before committing, or the branch would move and the index could not be updated to match.
     if (files.length > 0 && (await lstat(join(this.#gitDir, 'index.lock')).catch(() => null)) !== null)
       throw new Fault('CLONE_REFUSED', 'another git process is using this clone: .git/index.lock exists');
     const written = await this.#writeBlobs(files);
-    const tree = await this.#writeTree(head.commit, written);
-    const result = await this.#git.sign(
-      // Statements must not have an encoding header, which git adds for any other encoding.
-      ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), '-p', head.commit, '-F', '-', tree],
-      message,
-      sign,
-    );
-    const commit = trimNewline(result.stdout);
+    const commit = await this.#writeCommit(head.commit, written, { message, sign });
     const title = message.split('\n')[0] ?? '';
-    const before = branch === undefined ? head.commit : '0'.repeat(40);
+    const before = (branch === undefined ? head.commit : null) ?? '0'.repeat(40);
     await this.#git.run(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
     if (branch !== undefined) await this.#git.run(['symbolic-ref', '-m', `windlass: to ${branch}`, 'HEAD', ref]);
     for (const { path, bytes, oid } of written) {
@@ -325,6 +346,45 @@ class GitClone implements Clone {
       true,
     );
     const { stdout } = await this.#git.run(['rev-parse', '--verify', `refs/tags/${name}`]);
+    return trimNewline(stdout);
+  }
+
+  async refs(prefix: string): Promise<readonly { readonly name: string; readonly oid: string }[]> {
+    const { stdout } = await this.#git.run(['for-each-ref', '--format=%(objectname) %(refname)', prefix]);
+    return stdout.split('\n').flatMap((line) => {
+      const [oid = '', ref] = line.split(' ');
+      return ref === undefined ? [] : [{ name: ref.slice(prefix.length), oid }];
+    });
+  }
+
+  async setRef(ref: string, oid: string | null): Promise<void> {
+    await this.#git.run(oid === null ? ['update-ref', '-d', ref] : ['update-ref', ref, oid]);
+  }
+
+  async findBlobs(commits: readonly string[], path: string): Promise<readonly (string | null)[]> {
+    const input = commits.map((commit) => `${commit}:${path}\n`).join('');
+    const lines = (await this.#git.run(['cat-file', '--batch-check'], input)).stdout.split('\n');
+    return commits.map((_, index) => /^([0-9a-f]{40}) blob /.exec(lines[index] ?? '')?.[1] ?? null);
+  }
+
+  async fastForward(commit: string): Promise<boolean> {
+    const args = ['merge', '--ff-only', '--quiet', '--no-autostash', '--no-overwrite-ignore', commit];
+    return (await this.#git.tryRun(args)).exitCode === 0;
+  }
+
+  async #writeCommit(
+    parent: string | null,
+    files: readonly (CloneFile & { readonly oid: string })[],
+    { message, sign }: Pick<NewCommit, 'message' | 'sign'>,
+  ): Promise<string> {
+    const tree = await this.#writeTree(parent, files);
+    const parents = parent === null ? [] : ['-p', parent];
+    const { stdout } = await this.#git.sign(
+      // Statements must not have an encoding header, which git adds for any other encoding.
+      ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), ...parents, '-F', '-', tree],
+      message,
+      sign,
+    );
     return trimNewline(stdout);
   }
 
@@ -365,13 +425,13 @@ class GitClone implements Clone {
   }
 
   /** Writes the tree of `commit` plus these files, using a temporary index. */
-  async #writeTree(commit: string, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
-    if (files.length === 0)
+  async #writeTree(commit: string | null, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
+    if (files.length === 0 && commit !== null)
       return trimNewline((await this.#git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
     const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
     try {
       const git = this.#git.withIndex(join(scratch, 'index'));
-      await git.run(['read-tree', commit]);
+      await git.run(['read-tree', commit ?? '--empty']);
       for (const { path, oid } of files)
         await git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
       return trimNewline((await git.run(['write-tree'])).stdout);
