@@ -1,6 +1,7 @@
 // The operator's local clone, in which statements are signed with their own git configuration.
 // It never rewrites history or discards local changes.
 import type { CloneRemote } from './clone-remote.ts';
+import type { StatusReader } from './status-ref.ts';
 
 export interface CloneHead {
   /** The full commit ID, or null before the first commit. */
@@ -76,6 +77,7 @@ export interface Clone {
   readonly folder: string;
   /** A shallow clone lacks older commits and the statements in them. */
   readonly isShallow: boolean;
+  readonly status: StatusReader;
   head(): Promise<CloneHead>;
   /** Returns null unless the commit has a regular file of at most 1 MiB at the path. */
   file(commit: string, path: string): Promise<CloneFile | null>;

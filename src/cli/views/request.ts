@@ -3,28 +3,16 @@
 import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
-import { REMOVED_FROM_BRANCH, WAITING_REASON } from '../../core/request/lifecycle.ts';
+import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Painter } from '../io.ts';
 import { formatTable } from './table.ts';
 
-const PENDING_STATES = new Set<string>(['observed', 'verifying', 'awaitingApprovals', 'scheduled']);
 /** In these states, the request may have been executed partly or completely. */
 const UNFINISHED_CLAIM_STATES = new Set<string>(['claimed', 'executing', 'indeterminate']);
 
-/** Returns the stored state of a claimed or finished request, and the current evaluation of a pending one. */
-const resolveStatus = ({ snapshot, evaluation }: RequestView): { state: string; reason: string; detail: string } => {
-  const isPastPending = snapshot !== null && !PENDING_STATES.has(snapshot.state);
-  if (!isPastPending && evaluation === null && snapshot !== null) {
-    const isRecorded = snapshot.reason === REMOVED_FROM_BRANCH;
-    const detail = isRecorded ? snapshot.detail : 'the request file is not in the latest commit';
-    return { state: 'gone', reason: REMOVED_FROM_BRANCH, detail };
-  }
-  if (isPastPending || evaluation === null) return snapshot ?? { state: 'unknown', reason: '', detail: '' };
-  if (snapshot?.reason === WAITING_REASON && evaluation.state === 'ready') return snapshot;
-  return evaluation;
-};
+const resolveStatus = ({ snapshot, evaluation }: RequestView) => resolveRequestStatus(snapshot, evaluation);
 
 /** Returns the request as it was when claimed, or else as it is in the latest commit. */
 const getRequest = ({ evaluation, claimed }: RequestView) => claimed?.request ?? evaluation?.request ?? null;

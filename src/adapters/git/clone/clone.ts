@@ -14,7 +14,9 @@ import type {
   NewTag,
 } from '../../../ports/clone.ts';
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
+import type { StatusReader } from '../../../ports/status-ref.ts';
 import { type Run, run } from '../../process/run.ts';
+import { createStatusReader } from '../status/status-reader.ts';
 import { openRemote } from './remote.ts';
 import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
@@ -98,6 +100,7 @@ interface CloneLocation {
 class GitClone implements Clone {
   readonly folder: string;
   readonly isShallow: boolean;
+  readonly status: StatusReader;
   readonly #gitDir: string;
   readonly #view: CloneLocation['view'];
   readonly #git: CloneGit;
@@ -106,6 +109,7 @@ class GitClone implements Clone {
   constructor(location: CloneLocation, git: CloneGit, system: Pick<CloneOptions, 'run' | 'env'>) {
     this.folder = location.folder;
     this.isShallow = location.isShallow;
+    this.status = createStatusReader({ folder: location.folder, ...system });
     this.#gitDir = location.gitDir;
     this.#view = location.view;
     this.#git = git;

@@ -1,0 +1,82 @@
+// Fetches and verifies the controller's status document in a clone.
+import { oneLine } from '../../core/escape-text.ts';
+import { Fault } from '../../core/fault.ts';
+import {
+  getStatusRef,
+  STATUS_STALE_MS,
+  type StatusIdentity,
+  type StatusReading,
+  type StatusUnknownReason,
+} from '../../core/published/document.ts';
+import { parseStatusDocument } from '../../core/published/parse-document.ts';
+import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
+import type { Clone } from '../../ports/clone.ts';
+
+const REPLACED_HELP = 'someone with push access may have replaced it; the controller overwrites it at its next refresh';
+const HELP: Readonly<Record<Exclude<StatusUnknownReason, 'untrusted-key'>, string>> = {
+  'not-published': "set sources[].status in the controller's windlass.yaml, or run this on the controller's host",
+  'no-remote': "add the fleet's repository with git remote add origin URL, or run this on the controller's host",
+  unreachable: 'check that git fetch works in this clone',
+  oversized: REPLACED_HELP,
+  malformed: REPLACED_HELP,
+  'bad-signature': REPLACED_HELP,
+  'other-fleet': REPLACED_HELP,
+  'rolled-back': REPLACED_HELP,
+};
+
+function unknown(reason: keyof typeof HELP, detail: string): StatusReading {
+  return { kind: 'unknown', reason, detail: oneLine(detail).slice(0, 500), help: HELP[reason] };
+}
+
+/**
+ * Returns the verified document, or why there is none. The fleet is the one that `commit` names, by default HEAD.
+ * A missing, unreachable or refused document is a result, not an error.
+ */
+export async function readPublishedStatus(clone: Clone, nowMs: number, commit?: string): Promise<StatusReading> {
+  try {
+    return await readAndVerify(clone, nowMs, commit ?? (await clone.head()).commit);
+  } catch (error) {
+    if (error instanceof Fault) return unknown('unreachable', error.message);
+    throw error;
+  }
+}
+
+async function readAndVerify(clone: Clone, nowMs: number, commit: string | null): Promise<StatusReading> {
+  const { status } = clone;
+  const identity = await readIdentity(clone, commit);
+  const ref = getStatusRef(identity);
+  const fetched = await status.fetch(ref);
+  if (fetched.kind !== 'fetched') return unknown(fetched.kind, fetched.detail);
+  const key = status.identifySigner(fetched);
+  if (key === null) return unknown('bad-signature', 'its signature is invalid');
+  const pinned = await status.listPinnedKeys(ref);
+  const trusted = pinned;
+  if (trusted.length > 0 && !trusted.includes(key))
+    return {
+      kind: 'unknown',
+      reason: 'untrusted-key',
+      detail: `it is signed by ${key}, but this clone trusts ${oneLine(trusted.join(', '))}`,
+      help: `it may be forged; only if windlass doctor on the controller shows the new key, run git config windlass.${ref}.key FINGERPRINT`,
+    };
+  const parsed = parseStatusDocument(fetched.bytes);
+  if ('error' in parsed) return unknown('malformed', parsed.error);
+  const { document } = parsed;
+  if (document.identity?.fleet !== identity?.fleet || document.identity?.environment !== identity?.environment)
+    return unknown('other-fleet', 'it belongs to another fleet or environment');
+  const seen = await status.readSequence(ref, key);
+  if (document.sequence < seen) return unknown('rolled-back', 'it is older than one that this clone has already seen');
+  const isFirstUse = trusted.length === 0;
+  if (isFirstUse || document.sequence > seen) await status.remember(ref, key, document.sequence, { pin: isFirstUse });
+  const ageMs = Math.max(0, nowMs - document.publishedAtMs);
+  // A date in the future would otherwise look fresh for as long as it lies ahead.
+  const isStale = Math.abs(nowMs - document.publishedAtMs) > STATUS_STALE_MS;
+  return { kind: 'verified', document, ageMs, isStale, key, isFirstUse };
+}
+
+async function readIdentity(clone: Clone, commit: string | null): Promise<StatusIdentity | null> {
+  const file = commit === null ? null : await clone.file(commit, ANCHOR_PATH);
+  if (file === null) return null;
+  const parsed = readAnchorHint(file.bytes);
+  if ('error' in parsed) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${parsed.error}`);
+  return { fleet: parsed.hint.fleet, environment: parsed.hint.environment };
+}

@@ -1,0 +1,55 @@
+// Describes a request for the people who decide on it. The status document and pull request comments both show this.
+// It is for display only, and all of its text may come from anyone who can push.
+import type { RequestKind } from '../spec/kinds/request.ts';
+import type { Discard } from './discard.ts';
+import type { RequestSnapshot } from './lifecycle.ts';
+
+export interface RequestedArchive {
+  readonly id: string;
+  /** One stack, or the members of a group archive that the request recovers. */
+  readonly stacks: readonly string[];
+  readonly group: string | null;
+  readonly madeAtMs: number;
+  readonly sizeBytes: number;
+  /** The data that the archive leaves out. Empty if it covers everything. */
+  readonly uncovered: readonly string[];
+  /** When this archive last passed a drill, or null if it never has. */
+  readonly drilledAtMs: number | null;
+  readonly isDamaged: boolean;
+}
+
+export interface RequestSummary {
+  readonly id: string;
+  /** SHA-256 of the request file, or null if it was not read. */
+  readonly subject: string | null;
+  /** Null if the file is invalid, or was removed before it ran. */
+  readonly kind: RequestKind | null;
+  /** The stacks that the request reads or changes. */
+  readonly stacks: readonly string[];
+  /** The `reason` in the request file. */
+  readonly justification: string;
+  readonly expires: string | null;
+  /** A stored state such as `succeeded`, an evaluated one such as `ready`, `gone` or `unknown`. */
+  readonly state: string;
+  /** The code that explains the state. */
+  readonly reason: string;
+  /** The explanation of the state. For a finished request this is its outcome. */
+  readonly detail: string;
+  /** True if the state can no longer change. */
+  readonly isFinished: boolean;
+  readonly requester: string | null;
+  readonly approvedBy: readonly string[];
+  /** How many approvals are still needed, from `mayStillSign`. */
+  readonly missing: number;
+  readonly mayStillSign: readonly string[];
+  /** Null if the request names no archive, or the archive cannot be read. */
+  readonly archive: RequestedArchive | null;
+  /** The live data that is lost; for a claimed request, as of the claim. Null if this is unknown. */
+  readonly discards: readonly Discard[] | null;
+  /** What an approver should doubt, such as a missing archive or an unknown stack. Empty once the request is claimed. */
+  readonly warnings: readonly string[];
+  /** The results of the request's work so far. */
+  readonly items: readonly { readonly item: string; readonly state: string }[];
+  /** The ledger's record, with the time of each state. Null until the request has reached the tracked branch. */
+  readonly snapshot: RequestSnapshot | null;
+}

@@ -1,0 +1,102 @@
+// The schema of the published status document. It allows unknown fields, so that a newer controller can add some.
+import { type TSchema, Type } from 'typebox';
+import { REQUEST_KINDS } from './kinds/request.ts';
+
+const Text = Type.String();
+const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+const Amount = Type.Number({ minimum: 0 });
+/** Later times cannot be formatted as a date. */
+const Time = Type.Number({ minimum: 0, maximum: 8.64e15 });
+const Digest = Type.String({ pattern: '^[0-9a-f]{64}$' });
+const Texts = Type.Array(Text);
+const nullable = (schema: TSchema) => Type.Union([Type.Null(), schema]);
+
+const archiveFacts = {
+  id: Digest,
+  partial: Type.Optional(Type.Literal(true)),
+  readAtMs: nullable(Time),
+  verifiedAtMs: nullable(Time),
+  damagedAtMs: nullable(Time),
+  durationMs: nullable(Type.Number()),
+  replicas: Texts,
+  wasOf: nullable(Text),
+};
+
+const Archive = Type.Union([
+  Type.Object({
+    ...archiveFacts,
+    kind: Type.Literal('archive'),
+    stack: Text,
+    group: nullable(Text),
+    purpose: Text,
+    madeAtMs: Time,
+    sizeBytes: Amount,
+    blobs: Count,
+    uncovered: Type.Optional(Texts),
+  }),
+  Type.Object({
+    ...archiveFacts,
+    kind: Type.Literal('group'),
+    group: Text,
+    madeAtMs: Time,
+    members: Type.Array(Type.Object({ stack: Text, archive: Digest })),
+  }),
+  Type.Object({ ...archiveFacts, kind: Type.Literal('damaged'), code: Text, why: Text }),
+]);
+
+const Request = Type.Object({
+  id: Text,
+  subject: nullable(Text),
+  kind: nullable(Type.Union(REQUEST_KINDS.map((kind) => Type.Literal(kind)))),
+  stacks: Texts,
+  justification: Text,
+  expires: nullable(Text),
+  state: Text,
+  reason: Text,
+  detail: Text,
+  isFinished: Type.Boolean(),
+  requester: nullable(Text),
+  approvedBy: Texts,
+  missing: Count,
+  mayStillSign: Texts,
+  archive: nullable(
+    Type.Object({
+      id: Digest,
+      stacks: Texts,
+      group: nullable(Text),
+      madeAtMs: Time,
+      sizeBytes: Amount,
+      uncovered: Texts,
+      drilledAtMs: nullable(Time),
+      isDamaged: Type.Boolean(),
+    }),
+  ),
+  discards: nullable(
+    Type.Array(
+      Type.Object({ kind: Text, name: Text, stack: Text, sizeBytesAtMost: nullable(Amount), sinceMs: nullable(Time) }),
+    ),
+  ),
+  warnings: Texts,
+  items: Type.Array(Type.Object({ item: Text, state: Text })),
+  snapshot: nullable(
+    Type.Object({
+      state: Text,
+      sinceMs: Time,
+      history: Type.Array(Type.Object({ state: Text, atMs: Time, reason: Text })),
+    }),
+  ),
+});
+
+export const StatusDocumentSchema = Type.Object({
+  format: Count,
+  sequence: Count,
+  publishedAtMs: Time,
+  identity: nullable(Type.Object({ fleet: Text, environment: Text })),
+  commit: nullable(Text),
+  stacks: Texts,
+  archives: nullable(Type.Array(Archive)),
+  requests: Type.Array(Request),
+  receipts: Type.Array(Type.Object({ id: Text, claimedAtMs: Time })),
+  omitted: Type.Object({ archives: Count, requests: Count, receipts: Count }),
+  problems: Texts,
+});

@@ -1,0 +1,121 @@
+// Collects what approvers need to know about a request. It changes nothing, so it also serves unmerged requests.
+import { readManifest } from '../../core/archive/manifest.ts';
+import { describeUncoveredData } from '../../core/archive/partial.ts';
+import { Fault } from '../../core/fault.ts';
+import { isTerminal } from '../../core/request/lifecycle.ts';
+import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
+import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
+import { listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
+import { getStoredDiscards, listRequestDiscards } from './request-discards.ts';
+import { listRequestProgress } from './request-progress.ts';
+
+export interface SummaryInput {
+  readonly id: string;
+  /** The evaluation of the file at any commit. Null if the file is gone. */
+  readonly evaluation: RequestEvaluation | null;
+}
+
+/** The result is not redacted. An archive or engine that cannot be read becomes a warning. */
+export async function summariseRequest(
+  ctx: OperationContext,
+  { id, evaluation }: SummaryInput,
+  signal: AbortSignal,
+): Promise<RequestSummary> {
+  const { deps } = ctx;
+  const { ledger, anchor } = deps.trust ?? {};
+  const snapshot = ledger?.snapshot(id) ?? null;
+  const receipt = ledger?.receipt(id) ?? null;
+  const request = receipt ? readReceiptRequest(receipt) : (evaluation?.request ?? null);
+  const { state, reason, detail } = resolveRequestStatus(snapshot, evaluation);
+  const isFinished = (snapshot !== null && isTerminal(snapshot.state)) || (!receipt && evaluation?.isFinal === true);
+  const isPending = !receipt && !isFinished;
+  const warnings = new Set<string>();
+  const attempt = <T>(read: Promise<T>): Promise<T | null> =>
+    read.catch((error: unknown) => {
+      if (!(error instanceof Fault) || signal.aborted) throw error;
+      if (isPending) warnings.add(error.message);
+      return null;
+    });
+  const archive = request && (await attempt(describeArchive(deps, request)));
+  const discards =
+    isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
+  if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
+  const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
+  const listSigners = (type: string) => signatures?.flatMap((entry) => (entry.type === type ? entry.principal : []));
+  return {
+    id,
+    subject: receipt?.subject ?? evaluation?.subject ?? snapshot?.subject ?? null,
+    kind: request?.kind ?? null,
+    stacks: request ? listAffectedStacks(request) : [],
+    justification: request?.reason ?? '',
+    expires: request?.expires ?? null,
+    state,
+    reason,
+    detail,
+    isFinished,
+    requester: (receipt ? listSigners('request')?.[0] : evaluation?.requester?.principal) ?? null,
+    approvedBy: listSigners('approve') ?? evaluation?.approvals.map(({ principal }) => principal) ?? [],
+    missing: isPending ? (evaluation?.missing ?? 0) : 0,
+    mayStillSign: isPending ? (evaluation?.mayStillSign ?? []) : [],
+    archive,
+    discards,
+    warnings: [...warnings],
+    // The figures of a running transfer change constantly, and each change would be published.
+    items: listRequestProgress(deps, id).filter(({ transfer }) => transfer === undefined),
+    snapshot,
+  };
+}
+
+async function describeArchive(deps: Dependencies, request: Request): Promise<RequestedArchive | null> {
+  if (request.kind === 'Purge' || request.archive === undefined) return null;
+  const id = request.archive;
+  const { archives } = requireArchiveTools(deps);
+  const { bytes, signature } = await archives.store.manifest(id);
+  archives.check(bytes, signature);
+  const parsed = request.kind === 'Recover' ? readManifest(bytes) : null;
+  const group = parsed?.kind === 'group' ? parsed.manifest : null;
+  const requested = request.kind === 'Recover' ? request.stacks : [];
+  const ids = group ? group.members.flatMap(({ stack, archive }) => (requested.includes(stack) ? archive : [])) : [id];
+  const manifests = [];
+  for (const member of ids) manifests.push((await readArchive(archives, member)).manifest);
+  const uncovered = manifests.flatMap((manifest) =>
+    describeUncoveredData(manifest).map((omission) => (group ? `${manifest.stack}: ${omission}` : omission)),
+  );
+  const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
+  const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
+  const sizes = (await archives.store.list()).map((entry) =>
+    entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0,
+  );
+  return {
+    id,
+    stacks: manifests.map(({ stack }) => stack),
+    group: group?.group ?? null,
+    madeAtMs: group?.madeAtMs ?? manifests[0]?.madeAtMs ?? 0,
+    sizeBytes: sizes.reduce((sum, size) => sum + size, 0),
+    uncovered,
+    drilledAtMs: isDrilled ? Math.min(...drills) : null,
+    isDamaged: [id, ...ids].some((member) => deps.state.archive.damagedAtMs.get(member) !== null),
+  };
+}
+
+/** Finds the signs of a misspelled stack or a wrong archive. */
+function listMismatches({ store }: Dependencies, request: Request, archive: RequestedArchive | null): string[] {
+  const warnings: string[] = [];
+  const sources = request.kind === 'Recover' ? request.stacks : [request.stack];
+  for (const stack of sources)
+    if (archive && !archive.stacks.includes(stack))
+      warnings.push(
+        archive.group === null
+          ? `the archive is of stack ${archive.stacks.join()}, not of ${stack}`
+          : `the archive of group ${archive.group} has no stack ${stack}`,
+      );
+    else if (!archive && request.kind !== 'Purge' && store.applied(stack) === null)
+      warnings.push(`stack ${stack} is not deployed`);
+  if (archive?.isDamaged) warnings.push('the archive was found damaged');
+  return warnings;
+}
