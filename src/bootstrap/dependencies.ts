@@ -44,7 +44,11 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
   const node = openLocalNode(options, { state: stateDir, overlay }, clock);
-  const { source, close: closeSource } = openConfiguredSource(options, stateDir, clock, state.source.lastSpec.get());
+  const {
+    source,
+    pullRequestMirror,
+    close: closeSource,
+  } = openConfiguredSource(options, stateDir, clock, state.source.lastSpec.get());
   const secrets = openSecrets(options, stateDir, clock, source);
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
@@ -66,6 +70,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     archives,
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
+    pullRequestMirror,
     forge: null,
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),

@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
 import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
 import { openSource } from '../adapters/git/git-source.ts';
+import { GitPullRequestMirror } from '../adapters/git/pull-request-mirror.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { Source, SourceSpec } from '../ports/source.ts';
 import type { DependencyOptions } from './options.ts';
 
@@ -15,8 +17,13 @@ export function openConfiguredSource(
   stateDir: string,
   clock: Clock,
   lastAccepted: SourceSpec | null,
-): { readonly source: Source; close(): Promise<void> } {
+): { readonly source: Source; readonly pullRequestMirror: PullRequestMirror; close(): Promise<void> } {
   const mirrorDir = join(stateDir, 'git', `${options.snapshot ? `snapshot-${clock.id()}` : options.source.name}.git`);
+  const credentials = createCredentialReader(options.access ?? {}, process.env);
+  const network = {
+    ...readNetworkEnvironment(),
+    ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
+  };
   const source = openSource({
     spec: options.source,
     mirrorDir,
@@ -26,15 +33,24 @@ export function openConfiguredSource(
     programs: { run, spawnStream },
     tags: Boolean(options.trust?.anchor),
     verifiesTagName: (options.trust?.deploy ?? 'none') !== 'none',
-    credentials: createCredentialReader(options.access ?? {}, process.env),
-    network: {
-      ...readNetworkEnvironment(),
-      ...(options.access?.caFile ? { GIT_SSL_CAINFO: options.access.caFile } : {}),
-    },
+    credentials,
+    network,
+  });
+  const pullRequestMirror = new GitPullRequestMirror({
+    upstream: source,
+    url: options.source.url,
+    upstreamDir: mirrorDir,
+    mirrorDir: join(stateDir, 'git', `${options.source.name}.pull-requests`),
+    clock,
+    programs: { run, spawnStream },
+    credentials,
+    network,
   });
   return {
     source,
+    pullRequestMirror,
     async close() {
+      await pullRequestMirror.close();
       await source.close();
       if (options.snapshot) rmSync(mirrorDir, { recursive: true, force: true });
     },

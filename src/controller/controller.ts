@@ -23,6 +23,7 @@ import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
 import { NodeMonitor } from './node-monitor.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import { Pruner } from './pruner.ts';
+import type { PullRequestReporter } from './pull-requests/pull-request-reporter.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
 import { Recovery } from './recovery.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
@@ -54,6 +55,8 @@ export interface ControllerOptions {
 const MAX_IN_FLIGHT = 64;
 /** The heartbeat lets other processes notice soon that the controller was killed. */
 const HEARTBEAT_MS = 5_000;
+/** Pull requests are updated after every fetch, and at this interval if the source is not polled. */
+const PULL_REQUEST_POLL_MS = 60_000;
 
 export class Controller {
   /** Aborts with a LOCK_HELD fault when another controller takes over. All work is aborted; call `stop` next. */
@@ -75,6 +78,7 @@ export class Controller {
   readonly #stopped = new AbortController();
   readonly #loops: Promise<unknown>[] = [];
   readonly #closers: (() => Promise<void>)[] = [];
+  #pullRequests: PullRequestReporter | null = null;
   #isSinglePass = false;
 
   constructor(options: ControllerOptions) {
@@ -147,7 +151,7 @@ export class Controller {
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
-      const finished = pass.run();
+      const finished = pass.run().then(async () => (await this.#createPullRequestReporter())?.run());
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
       this.#loops.push(
         finished,
@@ -181,7 +185,10 @@ export class Controller {
     const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.#refresh('push')));
     const signal = this.#stop.signal;
+    const pullRequests = await this.#createPullRequestReporter();
+    this.#pullRequests = pullRequests;
     this.#loops.push(
+      ...(pullRequests && pollMs === null ? [poll(clock, PULL_REQUEST_POLL_MS, signal, () => pullRequests.run())] : []),
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
       poll(clock, this.#options.intervalMs, signal, async () => {
@@ -203,6 +210,13 @@ export class Controller {
     await this.#refresh('start');
   }
 
+  async #createPullRequestReporter(): Promise<PullRequestReporter | null> {
+    const { forge, pullRequestMirror } = this.#scope.deps;
+    if (!forge || !pullRequestMirror) return null;
+    const { PullRequestReporter } = await import('./pull-requests/pull-request-reporter.ts');
+    return new PullRequestReporter(this.#scope, forge, pullRequestMirror);
+  }
+
   /** Returns false if the source was unreachable. */
   async #reconcileOnSchedule(): Promise<boolean> {
     await this.#refresh('schedule');
@@ -219,6 +233,7 @@ export class Controller {
     await this.#scope.queue.close();
     await Promise.allSettled([...this.#loops, this.#recovery.idle(), this.#source.idle(), this.#resync.idle()]);
     await this.#source.requests.idle();
+    await this.#pullRequests?.idle();
     this.#stopped.abort();
     this.#lease.release();
   }
@@ -234,7 +249,10 @@ export class Controller {
   }
 
   #refresh(trigger: string): Promise<void> {
-    return runUnderOnly(this.#lease, () => this.#source.refresh(trigger));
+    return runUnderOnly(this.#lease, async () => {
+      await this.#source.refresh(trigger);
+      void this.#pullRequests?.run();
+    });
   }
 
   /** Evaluates all stacks and queues those that need work. */

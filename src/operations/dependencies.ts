@@ -6,6 +6,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Forge } from '../ports/forge.ts';
 import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
+import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
 import type { Store } from '../ports/store.ts';
@@ -59,6 +60,8 @@ export interface Dependencies extends NodePorts {
   readonly source: Source;
   /** The API of the server that hosts the source, if the settings name one. */
   readonly forge: Forge | null;
+  /** Only the controller's pull request reporter may use this: what it reads is not merged. */
+  readonly pullRequestMirror?: PullRequestMirror;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

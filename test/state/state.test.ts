@@ -45,6 +45,8 @@ const KEYS = {
     verifiedCommits: 'signer/',
     statementIndexes: 'trust-words/',
     nameRecords: 'project-name/',
+    pullRequests: 'pull-request/',
+    pullRequestScans: 'pull-request-scan/',
     skippedRequests: 'requests-passed-over/',
     misnamedRequests: 'requests-misnamed/',
     rewrittenRequests: 'requests-rewritten/',

@@ -16,6 +16,8 @@ export type EventReason =
   | 'EngineRecovered'
   | 'FileConflictResolved'
   | 'FilesAhead'
+  | 'ForgeFailed'
+  | 'ForgeRecovered'
   | 'HookResumed'
   | 'HooksLost'
   | 'ImageCheckFailed'

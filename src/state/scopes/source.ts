@@ -3,6 +3,7 @@
 import type { NameRecord } from '../../core/spec/loaded.ts';
 import type { SourceSpec } from '../../ports/source.ts';
 import type { StateStore } from '../../ports/store.ts';
+import type { FollowedPullRequest } from '../records/pull-request.ts';
 import type { StatementIndex } from '../records/statement-index.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
@@ -18,6 +19,10 @@ export function defineSourceScope(store: StateStore) {
     statementIndexes: new Repository<StatementIndex>(store, 'trust-words/'),
     /** The names of discovered stacks, by their key in `LoadedFleet.changedNameRecords`. */
     nameRecords: new Repository<NameRecord>(store, 'project-name/'),
+    /** The pull requests that the controller reports on, by repository, branch and number. */
+    pullRequests: new Repository<FollowedPullRequest>(store, 'pull-request/'),
+    /** The last commit that was searched for merged pull requests, by repository and branch. */
+    pullRequestScans: new Repository<string>(store, 'pull-request-scan/'),
 
     // What the last warning about the files in requests/ covered, so that it is not repeated on every poll.
     skippedRequests: new Repository<number>(store, 'requests-passed-over/'),

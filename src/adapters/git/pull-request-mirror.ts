@@ -1,0 +1,208 @@
+// A disposable repository for the heads of pull requests. It borrows the objects of the source's mirror and never writes
+// to it, so an unmerged branch can neither fill that mirror nor delay its fetches.
+import { readdir, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import type { Listing } from '../../core/state/listing.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
+import type { Source } from '../../ports/source.ts';
+import type { Programs } from '../process/run.ts';
+import { ClientFetcher } from './fetch/client-fetch.ts';
+import { Remote } from './fetch/remote.ts';
+import { buildGitEnvironment, buildMirrorArguments, type Credentials, writeGlobalConfig } from './git-command.ts';
+import { toGitProcessFault } from './git-fault.ts';
+import { DEFAULT_SOURCE_LIMITS } from './git-source.ts';
+import { MAX_COMMIT_BYTES, MirrorHistory } from './history.ts';
+import { Mirror } from './mirror.ts';
+import { CatFileReader } from './objects/cat-file-reader.ts';
+import { isOid, requireOid } from './objects/object-reader.ts';
+import { TreeReader } from './objects/tree-reader.ts';
+import { replaceFile } from './ref-files.ts';
+import { parseAddress } from './source-address.ts';
+
+const MIB = 1024 * 1024;
+/** The most that one pull request may add to the tracked branch. */
+const MAX_FETCH_BYTES = 64 * MIB;
+const MAX_TOTAL_BYTES = 512 * MIB;
+const DEADLINE_MS = 2 * 60_000;
+const MAX_CACHED_LISTINGS = 4;
+/** The name comes from the forge, and must not be read as a pattern or as a second refspec. */
+const REF_NAME = /^refs\/[A-Za-z0-9_/-]{1,200}$/;
+
+export interface PullRequestMirrorOptions {
+  readonly upstream: Source;
+  /** The configured URL, which may contain a login. */
+  readonly url: string;
+  readonly upstreamDir: string;
+  readonly mirrorDir: string;
+  readonly clock: Clock;
+  readonly programs: Programs;
+  readonly credentials?: () => Promise<Credentials>;
+  readonly network?: Readonly<Record<string, string>>;
+  readonly maxFetchBytes?: number;
+  readonly maxTotalBytes?: number;
+}
+
+interface Repository {
+  readonly mirror: Mirror;
+  readonly fetcher: ClientFetcher;
+  readonly reader: CatFileReader;
+  readonly history: MirrorHistory;
+  readonly trees: TreeReader;
+  readonly listings: Map<string, Listing>;
+  readonly closing: AbortController;
+}
+
+export class GitPullRequestMirror implements PullRequestMirror {
+  readonly source: Source;
+  readonly #options: PullRequestMirrorOptions;
+  #repository: Promise<Repository> | null = null;
+
+  constructor(options: PullRequestMirrorOptions) {
+    this.#options = options;
+    const { upstream } = options;
+    const refuse = () => Promise.reject(new Error('the source of a pull request is read-only'));
+    this.source = {
+      get spec() {
+        return upstream.spec;
+      },
+      fetch: refuse,
+      pin: refuse,
+      tip: () => upstream.tip(),
+      tags: () => upstream.tags(),
+      commit: async (id) => (await this.#open()).history.commit(id),
+      descends: async (descendant, ancestor) => (await this.#open()).history.descends(descendant, ancestor),
+      commitsSince: async (tip, without, limit) => (await this.#open()).history.commitsSince(tip, without, limit),
+      list: (commit) => this.#list(commit),
+      blob: async (oid, maxBytes) => {
+        const { reader } = await this.#open();
+        const { type, bytes } = await reader.read(oid, Math.min(maxBytes, DEFAULT_SOURCE_LIMITS.blobBytes));
+        if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
+        return bytes;
+      },
+      object: async (oid) => {
+        const { type, bytes } = await (await this.#open()).reader.read(oid, MAX_COMMIT_BYTES);
+        if (type !== 'commit' && type !== 'tag')
+          throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a commit or tag`, { data: { oid } });
+        return { oid, type, bytes };
+      },
+      close: async () => {},
+    };
+  }
+
+  async fetch(ref: string, commit: string, signal: AbortSignal): Promise<void> {
+    if (!REF_NAME.test(ref)) throw new Fault('GIT_REFUSED', `cannot fetch ${JSON.stringify(ref)}: invalid ref name`);
+    if (await this.#has(commit)) return;
+    if ((await this.#measure()) > (this.#options.maxTotalBytes ?? MAX_TOTAL_BYTES)) await this.clear();
+    await (await this.#open()).fetcher.fetch(ref, signal);
+    if (!(await this.#has(commit)))
+      throw new Fault('GIT_REF_MISSING', `${ref} does not contain ${commit.slice(0, 12)} yet`);
+  }
+
+  async findMergeBase(a: string, b: string, signal: AbortSignal): Promise<string | null> {
+    const { mirrorDir, programs, upstream } = this.#options;
+    await this.#open();
+    const { exitCode, stdout, stderr } = await programs
+      .run({
+        program: 'git',
+        args: [...buildMirrorArguments(mirrorDir), 'merge-base', requireOid(a), requireOid(b)],
+        cwd: mirrorDir,
+        env: buildGitEnvironment(mirrorDir),
+        deadlineMs: DEADLINE_MS,
+        signal,
+      })
+      .catch((error: unknown) => {
+        throw toGitProcessFault(upstream.spec.name, error);
+      });
+    if (exitCode === 1) return null;
+    if (exitCode === 0 && isOid(stdout.trim())) return stdout.trim();
+    throw new Fault('GIT_OBJECT_MISSING', `${upstream.spec.name}: ${stderr.split('\n')[0] ?? ''}`);
+  }
+
+  async clear(): Promise<void> {
+    await this.close();
+    await rm(this.#options.mirrorDir, { recursive: true, force: true });
+  }
+
+  async close(): Promise<void> {
+    const repository = await this.#repository?.catch(() => null);
+    this.#repository = null;
+    repository?.closing.abort(new Error('the mirror of pull requests is closed'));
+    await repository?.fetcher.waitForGc();
+    await repository?.reader.close();
+    await repository?.mirror.close();
+  }
+
+  #open(): Promise<Repository> {
+    this.#repository ??= this.#create().catch((error: unknown) => {
+      this.#repository = null;
+      throw error;
+    });
+    return this.#repository;
+  }
+
+  async #create(): Promise<Repository> {
+    const { mirrorDir, upstreamDir, clock, programs, credentials, network, upstream } = this.#options;
+    const { name } = upstream.spec;
+    const { run } = programs;
+    const address = parseAddress(this.#options.url);
+    // Objects of an earlier process may depend on ones that the source's mirror no longer has.
+    await rm(mirrorDir, { recursive: true, force: true });
+    const mirror = new Mirror(mirrorDir, clock);
+    await mirror.open(null);
+    await writeGlobalConfig(mirrorDir, address);
+    await replaceFile(join(mirrorDir, 'objects/info/alternates'), `${join(upstreamDir, 'objects')}\n`);
+    const closing = new AbortController();
+    const { signal } = closing;
+    const reader = new CatFileReader(mirrorDir, programs);
+    return {
+      mirror,
+      reader,
+      closing,
+      trees: new TreeReader(reader),
+      listings: new Map(),
+      history: new MirrorHistory({ name, mirrorDir, reader, hasClient: true, run, deadlineMs: DEADLINE_MS, signal }),
+      fetcher: new ClientFetcher(mirror, {
+        name,
+        remote: new Remote({ address, mirrorDir, credentials, network, run }),
+        run,
+        clock,
+        fetchBytes: this.#options.maxFetchBytes ?? MAX_FETCH_BYTES,
+        fetchMs: DEADLINE_MS,
+        tags: false,
+        allowShallow: false,
+        closing: signal,
+      }),
+    };
+  }
+
+  async #has(commit: string): Promise<boolean> {
+    try {
+      await this.source.commit(commit);
+      return true;
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'GIT_OBJECT_MISSING') return false;
+      throw error;
+    }
+  }
+
+  async #measure(): Promise<number> {
+    const folder = join(this.#options.mirrorDir, 'objects/pack');
+    let bytes = 0;
+    for (const name of await readdir(folder)) bytes += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
+    return bytes;
+  }
+
+  async #list(commit: string): Promise<Listing> {
+    const { trees, history, listings } = await this.#open();
+    const cached = listings.get(commit);
+    if (cached) return cached;
+    const { tree } = await history.commit(commit);
+    trees.trim();
+    const listing = await trees.list(commit, tree);
+    if (listings.size >= MAX_CACHED_LISTINGS) listings.delete(listings.keys().next().value!);
+    listings.set(commit, listing);
+    return listing;
+  }
+}

@@ -1,0 +1,216 @@
+// Keeps one comment and one commit status up to date on each pull request. It runs beside the reconcile loop and locks
+// no stack, so a slow or unreachable forge delays nothing else.
+import { asFault, Fault } from '../../core/fault.ts';
+import { backoffMs } from '../../core/status/backoff.ts';
+import {
+  composeReport,
+  describeFault,
+  describeRefusedMerge,
+  isContentFault,
+  type PullRequestReport,
+} from '../../operations/pull-requests/compose-report.ts';
+import { PullRequestFollower } from '../../operations/pull-requests/follow.ts';
+import { type PullRequestChanges, readChanges } from '../../operations/pull-requests/read-changes.ts';
+import type { Section, SectionProvider } from '../../operations/pull-requests/section.ts';
+import { descendsFrom } from '../../operations/source/accept-revision.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import type { Forge } from '../../ports/forge.ts';
+import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
+import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
+import { FLEET } from '../fleet-status.ts';
+import type { ControllerScope } from '../scope.ts';
+import { createSectionProviders } from './sections.ts';
+
+/** The longest time for the sections of one pull request, so that the others get their turn. */
+const SECTIONS_DEADLINE_MS = 3 * 60_000;
+/** The delay after the forge refused a comment or status, for example on a locked pull request. */
+const WRITE_RETRY_MS = 5 * 60_000;
+
+/** What is known about one head of a pull request. After a restart, the forge adapter skips unchanged writes. */
+interface Memo {
+  readonly head: string;
+  changes?: PullRequestChanges & { readonly key: string };
+  /** Keeps an oversized head from being downloaded at every poll. */
+  fetchFault?: Fault;
+  comment?: string;
+  status?: string;
+  retryAtMs?: number;
+  readonly loggedCodes: Set<string>;
+}
+
+const isOutage = ({ code }: Fault): boolean => code === 'FORGE_UNREACHABLE' || code === 'FORGE_RATE_LIMITED';
+
+export class PullRequestReporter {
+  readonly #scope: ControllerScope;
+  readonly #forge: Forge;
+  readonly #mirror: PullRequestMirror;
+  readonly #providers: readonly SectionProvider[];
+  readonly #memos = new Map<number, Memo>();
+  #running: Promise<void> | null = null;
+  #runAgain = false;
+  #outage: { readonly code: string; readonly failures: number; readonly retryAtMs: number } | null = null;
+
+  constructor(scope: ControllerScope, forge: Forge, mirror: PullRequestMirror, providers = createSectionProviders()) {
+    this.#scope = scope;
+    this.#forge = forge;
+    this.#mirror = mirror;
+    this.#providers = providers;
+  }
+
+  /** Calls made during a run are merged into one more run. Never rejects. */
+  run(): Promise<void> {
+    this.#runAgain = true;
+    this.#running ??= (async () => {
+      do {
+        this.#runAgain = false;
+        await this.#runWithBackoff();
+      } while (this.#runAgain);
+      this.#running = null;
+    })();
+    return this.#running;
+  }
+
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+
+  async #runWithBackoff(): Promise<void> {
+    const { deps, reporter, revision, stop } = this.#scope;
+    const { clock } = deps;
+    if (stop.aborted || !revision.snapshot || clock.nowMs() < (this.#outage?.retryAtMs ?? 0)) return;
+    try {
+      await this.#reportAll(revision.snapshot);
+      if (this.#outage) reporter.emit(FLEET, 'info', 'ForgeRecovered', 'pull requests are updated again');
+      this.#outage = null;
+    } catch (error) {
+      if (stop.aborted) return;
+      const { code, message, data } = asFault(error, 'FORGE_UNREACHABLE');
+      const isNew = code !== this.#outage?.code;
+      const failures = (this.#outage?.failures ?? 0) + 1;
+      const delayMs = Math.max(Number(data['retryAfterMs'] ?? 0), backoffMs(failures, clock.random()));
+      this.#outage = { code, failures, retryAtMs: clock.nowMs() + delayMs };
+      if (isNew) this.#warn(`cannot update pull requests: ${message}; deploys continue`);
+    }
+  }
+
+  async #reportAll({ revision: accepted }: FleetSnapshot): Promise<void> {
+    const { deps, stop } = this.#scope;
+    const { ref } = deps.source.spec;
+    const branch = ref.replace(/^refs\/heads\//, '');
+    if (branch.startsWith('refs/')) throw new Fault('USAGE', `the source tracks ${ref}, which is not a branch`);
+    const follower = new PullRequestFollower(deps, this.#forge, branch);
+    const pulls = await follower.list(accepted.commit, stop);
+    for (const pull of pulls) {
+      stop.throwIfAborted();
+      await this.#report(pull, follower);
+    }
+    if (pulls.length === 0 && this.#memos.size > 0) await this.#mirror.clear();
+    const numbers = new Set(pulls.map(({ number }) => number));
+    for (const number of this.#memos.keys()) if (!numbers.has(number)) this.#memos.delete(number);
+  }
+
+  async #report(pull: FollowedPullRequest, follower: PullRequestFollower): Promise<void> {
+    const { deps } = this.#scope;
+    const known = this.#memos.get(pull.number);
+    const memo: Memo = known?.head === pull.headCommit ? known : { head: pull.headCommit, loggedCodes: new Set() };
+    this.#memos.set(pull.number, memo);
+    if (deps.clock.nowMs() < (memo.retryAtMs ?? 0)) return;
+    const sections = await this.#listSections(pull, memo).catch((error: unknown) => [
+      this.#toFaultSection(pull, memo, error),
+    ]);
+    if (sections === null) return;
+    const maxBytes = this.#forge.maxCommentBytes;
+    const report = composeReport(sections, { head: pull.headCommit, maxBytes, redact: deps.redact });
+    if (!report.isEmpty) follower.markCommented(pull.number);
+    const isWritten = await this.#write(pull, memo, report);
+    if (isWritten && pull.merge && report.isFinal) follower.delete(pull.number);
+  }
+
+  /** Returns null while the controller has not yet fetched the merge. */
+  async #listSections(pull: FollowedPullRequest, memo: Memo): Promise<readonly Section[] | null> {
+    const { deps, ctx, revision, stop } = this.#scope;
+    const snapshot = revision.snapshot!;
+    const mergeCommit = pull.merge?.commit ?? null;
+    if (mergeCommit !== null && !(await descendsFrom(deps, snapshot.revision.commit, mergeCommit))) {
+      const ready = deps.store.conditions(FLEET).find(({ type }) => type === 'Ready');
+      const isRefused = ready?.reason === 'NotVerified' || ready?.reason === 'HistoryRewritten';
+      return isRefused ? [describeRefusedMerge(deps.redact(ready.message))] : null;
+    }
+    const signal = AbortSignal.any([stop, AbortSignal.timeout(SECTIONS_DEADLINE_MS)]);
+    const { base, changedPaths } = await this.#readChanges(pull, memo, signal);
+    const { source } = this.#mirror;
+    const input = { ctx, source, snapshot, head: pull.headCommit, base, changedPaths, mergeCommit, signal };
+    const sections: Section[] = [];
+    for (const provide of this.#providers) {
+      const section = await provide(input).catch((error: unknown) => this.#toFaultSection(pull, memo, error));
+      if (section) sections.push(section);
+    }
+    return sections;
+  }
+
+  async #readChanges(pull: FollowedPullRequest, memo: Memo, signal: AbortSignal): Promise<PullRequestChanges> {
+    if (memo.fetchFault) throw memo.fetchFault;
+    try {
+      await this.#mirror.fetch(pull.headRef, pull.headCommit, signal);
+    } catch (error) {
+      if (error instanceof Fault && isContentFault(error)) memo.fetchFault = error;
+      throw error;
+    }
+    const key = pull.merge?.commit ?? pull.branchTip;
+    if (memo.changes?.key !== key) memo.changes = { key, ...(await readChanges(this.#mirror, pull, signal)) };
+    return memo.changes;
+  }
+
+  /** Returns whether the forge now has both. A token that may only comment, or only set statuses, still does that. */
+  async #write(pull: FollowedPullRequest, memo: Memo, report: PullRequestReport): Promise<boolean> {
+    const { deps, stop } = this.#scope;
+    const { markdown, state, description } = report;
+    // Controllers that share a repository stay apart through the names of their sources.
+    const context = deps.source.spec.name === 'main' ? 'windlass' : `windlass/${deps.source.spec.name}`;
+    const attempt = async (part: 'comment' | 'status', content: string, send: () => Promise<unknown>) => {
+      if (memo[part] === content) return true;
+      // A write that fails may still have arrived.
+      delete memo[part];
+      try {
+        await send();
+        memo[part] = content;
+        return true;
+      } catch (error) {
+        const fault = asFault(error, 'FORGE_UNREACHABLE');
+        if (stop.aborted || isOutage(fault)) throw fault;
+        memo.retryAtMs = deps.clock.nowMs() + WRITE_RETRY_MS;
+        this.#warnOnce(pull, memo, `cannot write the ${part}`, fault);
+        return false;
+      }
+    };
+    const hasComment =
+      (report.isEmpty && !pull.hasComment) ||
+      (await attempt('comment', markdown, () => this.#forge.upsertComment(pull.number, context, markdown, stop)));
+    const hasStatus = await attempt('status', `${state} ${description}`, () =>
+      this.#forge.setCommitStatus(pull.headCommit, { context, state, description }, stop),
+    );
+    return hasComment && hasStatus;
+  }
+
+  #toFaultSection(pull: FollowedPullRequest, memo: Memo, error: unknown): Section {
+    this.#scope.stop.throwIfAborted();
+    const fault = asFault(error, 'FILES_FAILED');
+    this.#warnOnce(pull, memo, 'cannot complete the report', fault);
+    return describeFault(fault, this.#scope.deps.redact);
+  }
+
+  #warnOnce({ number }: FollowedPullRequest, memo: Memo, problem: string, fault: Fault): void {
+    const key = `${problem} ${fault.code}`;
+    if (!memo.loggedCodes.has(key)) this.#warn(`pull request ${number}: ${problem}: ${fault.message}`);
+    memo.loggedCodes.add(key);
+  }
+
+  #warn(message: string): void {
+    const { deps, reporter } = this.#scope;
+    try {
+      reporter.emit(FLEET, 'warning', 'ForgeFailed', deps.redact(message));
+    } catch (error) {
+      reporter.logInternalError('storing an event', error);
+    }
+  }
+}

@@ -1,0 +1,113 @@
+// Decides which pull requests to report on, and stores them, so that a merge is followed up even after a restart.
+import { Fault } from '../../core/fault.ts';
+import type { Forge, PullRequest } from '../../ports/forge.ts';
+import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { descendsFrom } from '../source/accept-revision.ts';
+
+/** Each commit costs one API call, so only the newest are searched for merges after a long outage. */
+const MAX_SEARCHED_COMMITS = 200;
+/** An outcome can stay open forever, for example while a stack is suspended. */
+const MAX_FOLLOW_MS = 30 * 24 * 3600_000;
+
+export class PullRequestFollower {
+  readonly #deps: Dependencies;
+  readonly #forge: Forge;
+  readonly #branch: string;
+  /** Keeps the records apart if the state directory is later used with another repository or branch. */
+  readonly #key: string;
+
+  constructor(deps: Dependencies, forge: Forge, branch: string) {
+    this.#deps = deps;
+    this.#forge = forge;
+    this.#branch = branch;
+    this.#key = `${forge.repository}:${branch}:`;
+  }
+
+  /** Returns the open pull requests and the merged ones whose outcome is not final. `tip` is the accepted commit. */
+  async list(tip: string, signal: AbortSignal): Promise<readonly FollowedPullRequest[]> {
+    const { pullRequests, pullRequestScans } = this.#deps.state.source;
+    const scanned = pullRequestScans.get(this.#key) ?? tip;
+    // Stored before the first API call, so that merges during an outage are found later.
+    if (pullRequestScans.get(this.#key) === null) pullRequestScans.put(this.#key, tip);
+    // Listed before the search: a forge may move the branch before it marks the pull request as merged.
+    const open = (await this.#forge.listOpenPullRequests(this.#branch, signal)).filter((pull) => this.#isWanted(pull));
+    for (const pull of open) {
+      const isInTip = await this.#isIn(tip, pull.headCommit);
+      this.#store(pull, isInTip ? (this.#get(pull.number)?.branchTip ?? scanned) : tip);
+    }
+    await this.#findMerges(scanned, tip, signal);
+    const openNumbers = new Set(open.map(({ number }) => number));
+    for (const { number, merge, branchTip } of pullRequests.list(this.#key)) {
+      if (merge) {
+        if (this.#deps.clock.nowMs() - merge.seenAtMs > MAX_FOLLOW_MS) this.delete(number);
+      } else if (!openNumbers.has(number)) {
+        const pull = await this.#forge.getPullRequest(number, signal);
+        if (pull && pull.state !== 'closed' && this.#isWanted(pull)) this.#store(pull, branchTip);
+        else this.delete(number);
+      }
+    }
+    return pullRequests.list(this.#key).toSorted((a, b) => b.number - a.number);
+  }
+
+  /** Call this before the first comment is written. */
+  markCommented(number: number): void {
+    const record = this.#get(number);
+    if (record && !record.hasComment)
+      this.#deps.state.source.pullRequests.put(this.#key + number, { ...record, hasComment: true });
+  }
+
+  delete(number: number): void {
+    this.#deps.state.source.pullRequests.delete(this.#key + number);
+  }
+
+  /** Finds the pull requests that were opened and merged between two polls. */
+  async #findMerges(scanned: string, tip: string, signal: AbortSignal): Promise<void> {
+    if (scanned === tip) return;
+    const { source, state } = this.#deps;
+    const commits: string[] = [];
+    // After an accepted rewrite of the history, the new commits cannot be told from the old ones.
+    let commit = (await descendsFrom(this.#deps, tip, scanned)) ? tip : undefined;
+    while (commit && commits.length < MAX_SEARCHED_COMMITS && !(await source.descends(scanned, commit))) {
+      commits.unshift(commit);
+      commit = (await source.commit(commit)).parents[0];
+    }
+    let branchTip = commit ?? scanned;
+    for (const candidate of commits) {
+      const merged = await this.#forge.findMergedPullRequests(candidate, signal);
+      for (const pull of merged) if (this.#isWanted(pull)) this.#store(pull, branchTip);
+      if (merged.length === 0) continue;
+      branchTip = candidate;
+      state.source.pullRequestScans.put(this.#key, candidate);
+    }
+    state.source.pullRequestScans.put(this.#key, tip);
+  }
+
+  #isWanted({ baseBranch, isFork }: PullRequest): boolean {
+    return baseBranch === this.#branch && (!isFork || this.#forge.allowsForks);
+  }
+
+  async #isIn(tip: string, commit: string): Promise<boolean> {
+    try {
+      // This read fails at once for most unmerged commits, which saves a walk through the history.
+      await this.#deps.source.commit(commit);
+      return await this.#deps.source.descends(tip, commit);
+    } catch (error) {
+      if (error instanceof Fault && (error.code === 'GIT_OBJECT_MISSING' || error.code === 'GIT_REFUSED')) return false;
+      throw error;
+    }
+  }
+
+  #get(number: number): FollowedPullRequest | null {
+    return this.#deps.state.source.pullRequests.get(this.#key + number);
+  }
+
+  #store({ number, headCommit, headRef, mergeCommit }: PullRequest, branchTip: string): void {
+    const stored = this.#get(number);
+    if (stored?.merge) return;
+    const merge = mergeCommit === null ? null : { commit: mergeCommit, seenAtMs: this.#deps.clock.nowMs() };
+    const record = { number, headCommit, headRef, branchTip, merge, hasComment: stored?.hasComment ?? false };
+    if (JSON.stringify(record) !== JSON.stringify(stored))
+      this.#deps.state.source.pullRequests.put(this.#key + number, record);
+  }
+}

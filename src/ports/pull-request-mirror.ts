@@ -1,0 +1,15 @@
+// The port for reading pull requests. Their objects are kept apart from the source's mirror, so nothing that deploys or
+// authorises can read them.
+import type { Source } from './source.ts';
+
+export interface PullRequestMirror {
+  /** Reads the fetched pull requests as well as the tracked branch. It cannot fetch or pin. */
+  readonly source: Source;
+  /** Makes `commit` readable by fetching `ref`, unless it already is. Throws GIT_*. */
+  fetch(ref: string, commit: string, signal: AbortSignal): Promise<void>;
+  /** Returns null if the commits have no common ancestor. */
+  findMergeBase(a: string, b: string, signal: AbortSignal): Promise<string | null>;
+  /** Deletes everything that was fetched. No read may be running. */
+  clear(): Promise<void>;
+  close(): Promise<void>;
+}
