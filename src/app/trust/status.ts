@@ -15,6 +15,8 @@ export interface TrustStatus {
   readonly anchor: Omit<TrustSnapshot['anchor'], 'revoked'>;
   readonly deploy: TrustConfig['deploy'];
   readonly tip: string;
+  /** If false, no request runs and no signed deploy is accepted. */
+  readonly descendsFromGenesis: boolean;
   readonly acceptedTip: string | null;
   /** The policy in effect. Without one, nothing is authorised. */
   readonly policy: {
@@ -30,13 +32,14 @@ export interface TrustStatus {
 }
 
 export async function getTrustStatus(ctx: OperationContext): Promise<TrustStatus> {
-  const { anchor, chain, ledger, tip, requests } = await loadTrust(ctx);
+  const { anchor, chain, ledger, tip, requests, descendsFromGenesis } = await loadTrust(ctx);
   const { revoked, ...anchorFields } = anchor;
   const { effective, drift } = chain;
   return {
     anchor: anchorFields,
     deploy: ctx.deps.trust?.deploy ?? 'none',
     tip,
+    descendsFromGenesis,
     acceptedTip: ledger.acceptedTip(),
     policy: effective && { version: effective.version, sha256: effective.sha256, admins: effective.policy.admins },
     drift,

@@ -47,7 +47,9 @@ export const AUTHORISATION_CODES = {
   'request-not-regular': request('A request must be a regular file, not a symlink, directory or submodule.'),
   'request-too-large': request('A request file must not exceed 1 MiB.'),
   'request-invalid': request('The request file is invalid; fix the reported errors and sign it again.'),
-  'tip-not-from-genesis': request('The tip does not descend from the genesis commit of the trust anchor.'),
+  'tip-not-from-genesis': request(
+    'The genesis commit of the trust anchor is not in the history of the branch. Check that `sources` names the right repository. If a squash or rebase replaced that commit, set `trust.anchor.genesis` in windlass.yaml to the output of `git log -1 --diff-filter=A --format=%H -- trust/policy/v0001.yaml` on the deployed branch, and restart the controller.',
+  ),
   'history-rewritten': request(
     'The branch tip does not descend from the last accepted commit; check who rewrote the branch, then run `windlass trust accept TIP`.',
   ),
@@ -108,7 +110,10 @@ export const AUTHORISATION_CODES = {
     'A policy version that enough admins signed is missing or modified, and this controller has no stored policy, so none is in effect. Restore the exact file or merge it (`git log --all -- trust/policy/` shows who changed it). To return to older rules, sign a new version that follows it.',
   ),
   'policy-signatures-expired': policy(
-    'The signatures of this policy version have expired, and this controller has no stored policy. It does not fall back to the previous version, which may have been superseded; sign this version again.',
+    'The signatures of this policy version have expired, and this controller has no stored policy. It does not fall back to the previous version, which may have been superseded; sign this version again: `windlass trust policy sign VERSION --push`.',
+  ),
+  'policy-below-minimum': policy(
+    'The newest policy version with enough signatures is older than `trust.minPolicyVersion`, so none is in effect. Push the missing tags below refs/tags/windlass/policy/ from a clone that has them, or sign again: `windlass trust policy sign VERSION --push`.',
   ),
   'policy-memory-damaged': policy('The stored copy of the policy in effect is corrupt; restore the state directory.'),
   'policy-error': policy(

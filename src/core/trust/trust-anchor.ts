@@ -9,6 +9,8 @@ export interface TrustAnchor {
   readonly environment: string;
   /** The hex SHA-256 of policy version 1. */
   readonly policySha256: string;
+  /** No older policy version is ever in effect. */
+  readonly minPolicyVersion?: number;
   readonly clockSkewMs: number;
   /** The maximum lifetime of a request and of its statements. */
   readonly maxLifetimeMs: number;

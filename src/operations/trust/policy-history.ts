@@ -9,7 +9,7 @@ import {
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
-import { readStatementsUpToLimit } from './statement-index.ts';
+import { getStatementCommit, readStatementsUpToLimit } from './statement-index.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;
@@ -25,8 +25,8 @@ interface NewVersion {
 
 /**
  * Returns a lookup from a commit in `range` to the version in effect at its parents, or null if that is unreadable. In
- * doubt, the older version applies. Statements outside the range count as earlier than all its commits. So do tags,
- * which have no position in history.
+ * doubt, the older version applies. Statements outside the range count as earlier than all its commits. A tag
+ * has the position of the commit that it points to.
  */
 export async function loadPolicyHistory(
   deps: Dependencies,
@@ -86,6 +86,7 @@ export async function loadPolicyHistory(
   };
 }
 
+/** The `oid` of each result is the statement's commit, so that a signed commit and its tag have the same position. */
 async function readSignatures(
   deps: Dependencies,
   entries: PolicySnapshot['scan']['entries'],
@@ -94,7 +95,10 @@ async function readSignatures(
   next: PolicyVersion,
 ): Promise<readonly PolicySignature[]> {
   if (entries.length === 0) return [];
-  return findPolicySignatures(anchor, [...(await readStatementsUpToLimit(deps, entries)).values()], before, next);
+  const objects = await readStatementsUpToLimit(deps, entries);
+  const commits = new Map([...objects].map(([oid, object]) => [oid, getStatementCommit(object)]));
+  const proofs = await findPolicySignatures(anchor, [...objects.values()], before, next);
+  return proofs.map((proof) => ({ ...proof, oid: commits.get(proof.oid) ?? proof.oid }));
 }
 
 const computeBlobId = (bytes: Uint8Array): string =>

@@ -1,6 +1,11 @@
 // Determines the policy in effect at a branch tip and stores it in the ledger.
 import { Fault } from '../../core/fault.ts';
-import { type PolicyChain, resolvePolicyChain, type StoredPolicy } from '../../core/trust/policy/policy-chain.ts';
+import {
+  createPolicyDrift,
+  type PolicyChain,
+  resolvePolicyChain,
+  type StoredPolicy,
+} from '../../core/trust/policy/policy-chain.ts';
 import { hashFileBytes, type PolicyFile, parsePolicyPath } from '../../core/trust/policy/policy-file.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
@@ -46,8 +51,10 @@ export async function loadPolicySnapshot(deps: Dependencies, tip: string): Promi
   const last = stored?.anchor === anchor.policySha256 ? stored : null;
   // An incomplete scan is safe with a stored policy. Without one, it could roll back to an older version.
   if (last === null && scan.incomplete) throw scan.incomplete;
-  const chain = await resolveChain(deps, tip, { anchor, last, scan, atMs });
-  const { effective } = chain;
+  const resolved = await resolveChain(deps, tip, { anchor, last, scan, atMs });
+  const chain = requireMinimumVersion(resolved, anchor);
+  // A stored policy may advance towards the minimum. Storing a first one below it would end the rollback checks.
+  const { effective } = last === null ? chain : resolved;
   // A policy on history that is not accepted is reported but not stored.
   if (effective !== null && effective.sha256 !== last?.sha256 && descendsFromGenesis && descendsFromAccepted)
     ledger.putEffectivePolicy({
@@ -57,6 +64,15 @@ export async function loadPolicySnapshot(deps: Dependencies, tip: string): Promi
       bytes: effective.bytes,
     });
   return { anchor, ledger, tip, descendsFromGenesis, descendsFromAccepted, chain, scan, atMs };
+}
+
+/** Deleting signature tags leaves no trace in git, so only the host's configuration can tell a new controller of it. */
+function requireMinimumVersion(chain: PolicyChain, { minPolicyVersion = 1 }: TrustAnchor): PolicyChain {
+  if (chain.effective === null || chain.effective.version >= minPolicyVersion) return chain;
+  const { version } = chain.effective;
+  const drift = chain.drift ?? createPolicyDrift(version + 1, 'policy-below-minimum');
+  const detail = `expected version ${minPolicyVersion} or newer; found ${version}`;
+  return { effective: null, drift: { ...drift, reason: 'policy-below-minimum', detail } };
 }
 
 interface ChainInput {

@@ -77,7 +77,12 @@ function isSameAnchor(a: Uint8Array | undefined, b: Uint8Array | undefined): boo
     return parsed !== null && 'hint' in parsed ? parsed.hint : null;
   };
   const [before, after] = [parseHint(b), parseHint(a)];
-  return after !== null && before !== null && JSON.stringify(after) === JSON.stringify(before);
+  // Signatures do not name the genesis commit, so a pull request may correct one that a squash replaced.
+  return (
+    after !== null &&
+    before !== null &&
+    JSON.stringify({ ...after, genesis: before.genesis }) === JSON.stringify(before)
+  );
 }
 
 /** Describes the changes of a branch without violations. The chain must come from the branch's files and signatures. */

@@ -126,7 +126,7 @@ async function createPolicyVerifier(
     new Fault('NOT_VERIFIED', message, { data: { commit: tip, reason } });
   if (!descendsFromGenesis)
     throw refuse(
-      `${tip.slice(0, 12)} does not descend from the genesis commit of the trust anchor`,
+      `${tip.slice(0, 12)} does not descend from the genesis commit ${anchor.genesis.slice(0, 12)}. ${getTrustHelp('tip-not-from-genesis')}`,
       'tip-not-from-genesis',
     );
   const { effective } = chain;

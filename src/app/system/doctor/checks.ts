@@ -204,7 +204,7 @@ export const doctorChecks = {
     if (!descendsFromGenesis)
       throw new CheckFailure(
         `${tip.slice(0, 12)} does not descend from ${anchor.genesis.slice(0, 12)}, the genesis commit of the anchor`,
-        'point `sources` at the repository in which `windlass trust init` created the anchor',
+        getTrustHelp('tip-not-from-genesis'),
       );
     if (!descendsFromAccepted) throw new CheckFailure('the branch was rewritten', getTrustHelp('history-rewritten'));
     const { effective, drift } = chain;

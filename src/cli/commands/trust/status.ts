@@ -14,9 +14,10 @@ export const status: Command = {
     const app = await openApp();
     const result = await app.trust.status();
     const { anchor, policy: effective, drift } = result;
+    const exitCode = effective && result.descendsFromGenesis ? EXIT.done : EXIT.refused;
     if (json) {
       io.json(result);
-      return effective ? EXIT.done : EXIT.refused;
+      return exitCode;
     }
     io.print(
       [
@@ -24,6 +25,9 @@ export const status: Command = {
         `environment  ${anchor.environment}`,
         `ref          ${anchor.ref}`,
         `genesis      ${anchor.genesis}`,
+        ...(result.descendsFromGenesis
+          ? []
+          : [`             tip-not-from-genesis: ${getTrustHelp('tip-not-from-genesis')}`]),
         `deploys      trust.deploy: ${result.deploy}`,
         `accepted     ${result.acceptedTip ?? 'no commit yet'}`,
         effective
@@ -46,6 +50,6 @@ export const status: Command = {
         `requests     ${result.requests} in git, ${result.claims.length} claimed in total`,
       ].join('\n'),
     );
-    return effective ? EXIT.done : EXIT.refused;
+    return exitCode;
   },
 };

@@ -38,6 +38,9 @@ const Trust = Type.Object(
     revokedFile: Type.Optional(Path),
     clockSkew: Type.Optional(Duration),
     maxLifetime: Type.Optional(Duration),
+    minPolicyVersion: Type.Optional(
+      Type.Integer({ minimum: 1, maximum: 999_999, description: 'the oldest policy version to accept, from 1' }),
+    ),
     anchor: Type.Optional(
       Type.Object(
         {

@@ -64,6 +64,10 @@ function formatPrincipal({ name, keys }: StarterAdmin): string {
 /** Reports whether there are too few admins to meet the threshold without the requester's own approval. */
 export const needsSelfApproval = (admins: number, threshold: number): boolean => threshold > admins - 1;
 
+/** Counts the different people who must sign each request under the starter policy, including the requester. */
+export const countPeoplePerRequest = (admins: number, threshold: number): number =>
+  needsSelfApproval(admins, threshold) ? threshold : threshold + 1;
+
 export function generateStarterPolicy(input: {
   readonly fleet: string;
   readonly admins: readonly StarterAdmin[];
