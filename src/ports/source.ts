@@ -2,6 +2,7 @@
 
 import type { Variant } from '../core/render/variant.ts';
 import type { Listing } from '../core/state/listing.ts';
+import type { FileChange } from './clone.ts';
 
 export interface SourceSpec {
   readonly name: string;
@@ -53,6 +54,8 @@ export interface Source {
   object(oid: string): Promise<SignedObject>;
   /** Lists the commits that are reachable from `tip` but not from `without`. Throws GIT_TOO_LARGE above `limit`. */
   commitsSince(tip: string, without: string | null, limit: number): Promise<readonly string[]>;
+  /** Lists every change to a folder's files in the history of `commit`. A merge is compared with each parent. */
+  history(commit: string, folder: string): Promise<readonly FileChange[]>;
   /**
    * Lists the annotated tags below `refs/tags/windlass/` as of the last fetch, if the source was opened with
    * `tags`. The list is never partial: it throws GIT_TOO_LARGE for too many tags, and GIT_UNREACHABLE if they cannot be

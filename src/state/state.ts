@@ -31,6 +31,8 @@ export class State {
   readonly runningRestores = new Set<string>();
   /** Caches file digests (null if absent) by statement and path. Objects are immutable, and a lookup lists a whole tree. */
   readonly statementFileDigests = new Map<string, string | null>();
+  /** By object ID, until when the search for rejections and withdrawals skips a statement that it has examined. */
+  readonly skippedStatements = new Map<string, number>();
   readonly #store: StateStore;
 
   constructor(unfenced: StateStore) {

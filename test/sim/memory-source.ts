@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { Fault } from '../../src/core/fault.ts';
 import type { Listing, TreeEntry } from '../../src/core/state/listing.ts';
+import type { FileChange } from '../../src/ports/clone.ts';
 import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../src/ports/source.ts';
 
 type Tree = Readonly<Record<string, string>>;
@@ -110,6 +111,22 @@ export class MemorySource implements Source {
     for (const id of seen) if (id !== without) for (const parent of this.#get(id).facts.parents) seen.add(parent);
     if (without !== null) seen.delete(without);
     return [...seen];
+  }
+
+  async history(tip: string, folder: string): Promise<readonly FileChange[]> {
+    const listFiles = (id: string | null): ReadonlyMap<string, string> =>
+      new Map((id === null ? [] : this.#get(id).listing.entries).map(({ path, oid }) => [path, oid]));
+    return (await this.commitsSince(tip, null)).flatMap((commit) => {
+      const { parents } = this.#get(commit).facts;
+      const after = listFiles(commit);
+      return (parents.length === 0 ? [null] : parents)
+        .map(listFiles)
+        .flatMap((before) =>
+          [...new Set([...before.keys(), ...after.keys()])]
+            .filter((path) => path.startsWith(`${folder}/`) && before.get(path) !== after.get(path))
+            .map((path) => ({ commit, path, oid: after.get(path) ?? null })),
+        );
+    });
   }
 
   async tags(): Promise<readonly ListedTag[]> {

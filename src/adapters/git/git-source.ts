@@ -193,6 +193,10 @@ class GitSource implements Source {
     return (await this.#open()).history.commitsSince(tip, since, maxCommits);
   }
 
+  async history(commit: string, folder: string): ReturnType<Source['history']> {
+    return (await this.#open()).history.listChanges(commit, folder);
+  }
+
   async tags(): Promise<readonly ListedTag[]> {
     return this.#options.tags ? (await this.#open()).history.listStatementTags() : [];
   }

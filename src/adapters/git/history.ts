@@ -1,7 +1,9 @@
 // Answers questions about the mirror's commits, ancestry and tags. Long history walks are left to the git client.
 import { Fault } from '../../core/fault.ts';
+import type { FileChange } from '../../ports/clone.ts';
 import type { CommitFacts, ListedTag } from '../../ports/source.ts';
 import type { Run, RunOutput } from '../process/run.ts';
+import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from './folder-history.ts';
 import { buildGitEnvironment, buildMirrorArguments } from './git-command.ts';
 import { toGitProcessFault } from './git-fault.ts';
 import { TAG_REFS } from './mirror.ts';
@@ -11,6 +13,7 @@ import { parseTagListing, TAG_LISTING_FORMAT } from './tag-listing.ts';
 
 export const MAX_COMMIT_BYTES = 8 * 1024 * 1024;
 const MAX_TAGS = 10_000;
+const MAX_CACHED_HISTORIES = 8;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 /** The number of ancestors to walk in process before asking git. A push rarely adds more than a few commits. */
 const MAX_WALK_WITH_CLIENT = 300;
@@ -30,6 +33,7 @@ export interface HistoryOptions {
 export class MirrorHistory {
   readonly #options: HistoryOptions;
   readonly #commits = new Map<string, CommitFacts>();
+  readonly #changes = new Map<string, readonly FileChange[]>();
 
   constructor(options: HistoryOptions) {
     this.#options = options;
@@ -77,6 +81,16 @@ export class MirrorHistory {
     const listed = await this.#queryGit(['rev-list', `--max-count=${maxCommits + 1}`, ...range, '--']);
     if (listed.length > maxCommits) throw tooMany();
     return listed.filter(isOid);
+  }
+
+  async listChanges(commit: string, folder: string): Promise<readonly FileChange[]> {
+    const key = `${requireOid(commit)} ${folder}`;
+    const cached = this.#changes.get(key);
+    if (cached !== undefined) return cached;
+    const changes = parseFolderHistory(await this.#queryGit([...FOLDER_HISTORY_ARGUMENTS, commit, '--', folder]));
+    if (this.#changes.size >= MAX_CACHED_HISTORIES) this.#changes.clear();
+    this.#changes.set(key, changes);
+    return changes;
   }
 
   async listStatementTags(): Promise<readonly ListedTag[]> {

@@ -74,6 +74,7 @@ export class GitPullRequestMirror implements PullRequestMirror {
       commit: async (id) => (await this.#open()).history.commit(id),
       descends: async (descendant, ancestor) => (await this.#open()).history.descends(descendant, ancestor),
       commitsSince: async (tip, without, limit) => (await this.#open()).history.commitsSince(tip, without, limit),
+      history: async (commit, folder) => (await this.#open()).history.listChanges(commit, folder),
       list: (commit) => this.#list(commit),
       blob: async (oid, maxBytes) => {
         const { reader } = await this.#open();

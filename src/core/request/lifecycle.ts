@@ -116,7 +116,7 @@ export function isReachable(from: RequestState, target: RequestState): boolean {
   return seen.has(target);
 }
 
-/** Marks a pending request whose file was removed from the branch. It is evaluated again if the file returns. */
+/** Marks a pending request whose file was removed from the branch. If the file returns, it needs new signatures. */
 export const REMOVED_FROM_BRANCH = 'left-the-branch' satisfies RequestStateCode;
 
 export interface RequestHistoryEntry {
@@ -142,6 +142,8 @@ export interface RequestSnapshot {
   readonly history: readonly RequestHistoryEntry[];
   /** While the file is off the branch, the commit at which it was first found missing. Older records lack this field. */
   readonly removedAtCommit?: string;
+  /** The last removal of each version of the file, by digest. Older records lack this field. */
+  readonly removals?: Readonly<Record<string, { readonly commit: string; readonly atMs: number }>>;
   /** While the request waits for free space, the fault code. It identifies the cause, as the sizes in `detail` vary. */
   readonly waitCode?: string;
 }

@@ -67,6 +67,8 @@ export function evaluationToEvents(evaluation: Pick<RequestEvaluation, 'state' |
       return ['VERIFY', 'EXPIRE'];
     case 'withdrawn':
       return ['VERIFY', 'WITHDRAW'];
+    case 'unknown':
+      return ['VERIFY'];
     case 'refused':
       // A refusal that can still be fixed leaves the request open.
       return evaluation.isFinal ? ['VERIFY', 'REFUSE'] : ['VERIFY'];

@@ -31,7 +31,10 @@ export const AUTHORISATION_CODES = {
   'rejected-by-approver': state('An approver rejected the request; resolve the objection and create a new request.'),
   'withdrawn-by-requester': state('The requester withdrew the request.'),
   'left-the-branch': state(
-    'The request file is no longer on the branch; if it is restored, it is evaluated again with its existing signatures.',
+    'The request file was removed from the branch, which cancels it; if the file returns, its old signatures do not count.',
+  ),
+  'outcome-unknown': state(
+    'No controller has used this state directory, so it does not record whether the request ran; run `windlass requests ID` on the controller.',
   ),
   'request-expired': state('The request expired; create a new request.'),
 
@@ -58,7 +61,10 @@ export const AUTHORISATION_CODES = {
     'An identical request was already claimed under another ID, and the same content runs at most once. Check its outcome, and create a new request only to repeat the operation.',
   ),
   'request-copied': request(
-    'Another request file has identical content, and signatures cover content, not file names. Remove all but one of the files from the branch; until then none of them runs.',
+    'Another request file has identical content, and signatures cover content, not file names. Remove the later copies from the branch; until then none of them runs. Removing the original cancels them all.',
+  ),
+  'request-cancelled': request(
+    'The request file was removed or renamed after it was signed, which cancelled it. Create a new request, or pull the branch and sign again: first `windlass request sign ID`, then `windlass approve ID`.',
   ),
   'request-unsigned': request(
     'The current content of the file has no valid requester signature. Run `git fetch --tags` in case one exists. Otherwise the requester must sign it with a commit, or with a tag if a merge dropped the signature: `windlass request sign ID --tag`.',
@@ -149,6 +155,9 @@ export const AUTHORISATION_CODES = {
   ),
   'predates-ledger': statement(
     "The statement was signed before this controller's ledger was created and may already have been used; sign a new one on top of the newest commit of the branch.",
+  ),
+  'predates-removal': statement(
+    'The request file was removed after the statement was signed; sign a new one on top of the commit that brought the file back.',
   ),
   'statement-expired': statement('The statement has expired; sign a new one.'),
   'statement-lifetime': statement(

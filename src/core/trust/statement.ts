@@ -74,7 +74,11 @@ export type StatementVerification =
        * The unverified subjects found anywhere in the message, for example after a squash merge. For diagnostics only.
        */
       readonly mentions: readonly string[];
+      /** The unverified statements that the message quotes, to recognise what a squash or rebase copied. */
+      readonly quotes?: readonly QuotedStatement[];
     };
+
+type QuotedStatement = Pick<StatementClaims, 'subject' | 'nonce'>;
 
 const KEYS = ['Type', 'Fleet', 'Ref', 'Environment', 'Subject', 'Policy', 'Expires', 'Nonce'] as const;
 type Key = (typeof KEYS)[number];
@@ -209,6 +213,16 @@ export function findMentionedSubjects({ bytes }: Pick<RawGitObject, 'bytes'>): r
   return [...subjects];
 }
 
+/** Pairs each subject trailer with the nonce trailer that follows it. The nonce is empty if there is none. */
+function findQuotedStatements({ bytes }: Pick<RawGitObject, 'bytes'>): readonly QuotedStatement[] {
+  if (!(bytes instanceof Uint8Array) || bytes.length > MAX_STATEMENT_BYTES) return [];
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  return text
+    .split('Windlass-Subject: sha256:')
+    .slice(1)
+    .map((part) => ({ subject: part.slice(0, 64), nonce: /Windlass-Nonce: ([0-9a-f]{32,64})/.exec(part)?.[1] ?? '' }));
+}
+
 /** Returns the message's `Reason: …` paragraph as one escaped, length-limited line, or null if there is none. */
 export function readStatementReason({ type, bytes }: Pick<RawGitObject, 'type' | 'bytes'>): string | null {
   if ((type !== 'commit' && type !== 'tag') || bytes.length > MAX_STATEMENT_BYTES) return null;
@@ -247,6 +261,7 @@ export function verifyStatement(
     detail,
     claims,
     mentions: findMentionedSubjects(object),
+    quotes: findQuotedStatements(object),
   });
   const parse = parseStatement(object);
   if (parse.kind === 'none') return Promise.resolve({ kind: 'none', oid: object.oid });

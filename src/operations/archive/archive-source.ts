@@ -100,6 +100,10 @@ export class ArchiveSource implements Source {
     return this.#upstream.commitsSince(tip, without, limit);
   }
 
+  history(commit: string, folder: string): ReturnType<Source['history']> {
+    return this.#upstream.history(commit, folder);
+  }
+
   tags(): Promise<readonly ListedTag[]> {
     return this.#upstream.tags();
   }

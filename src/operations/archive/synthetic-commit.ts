@@ -1,13 +1,13 @@
 // Builds and stores synthetic commits, which describe a restored stack as if it came from git.
 import { createHash } from 'node:crypto';
+import { computeBlobOid } from '../../core/blob-oid.ts';
 import { canonicalJson } from '../../engine/digest.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import type { State } from '../../state/state.ts';
 
 export const sha1 = (bytes: string | Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
 
-export const computeBlobOid = (bytes: Uint8Array): string =>
-  createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
+export { computeBlobOid };
 
 /** Derives the ID from the commit's content. */
 export const computeSyntheticId = (synthetic: SyntheticCommit): string =>

@@ -11,19 +11,22 @@ export interface Authorisation {
 export const fingerprintDeployed = ({ deps }: OperationContext, stacks: readonly string[]): string =>
   JSON.stringify(stacks.map((stack) => deps.store.applied(stack)?.desired.digest ?? null));
 
-/** Evaluates the request at a newer tip. Returns null if that tip changes the request or one of its stacks. */
+/**
+ * Evaluates the request again, even at the same tip, because a tag needs no new commit. Returns null if it is no longer
+ * ready, or if the tip changes the request or one of its stacks.
+ */
 export async function authoriseAtTip(
   ctx: OperationContext,
   before: Authorisation,
   stacks: readonly string[],
   tip: string,
 ): Promise<Authorisation | null> {
-  if (tip === before.trust.tip) return before;
   const fingerprintDeclared = async (commit: string): Promise<string> => {
     const { fleet } = await ctx.reader.read(commit);
     return JSON.stringify(stacks.map((stack) => fleet.stacks.get(stack)?.sourceDigest ?? fleet.broken.has(stack)));
   };
-  if ((await fingerprintDeclared(tip)) !== (await fingerprintDeclared(before.trust.tip))) return null;
+  const hasMoved = tip !== before.trust.tip;
+  if (hasMoved && (await fingerprintDeclared(tip)) !== (await fingerprintDeclared(before.trust.tip))) return null;
   const trust = await loadTrustSnapshot(ctx.deps, tip);
   const evaluated = trust.requests.find(({ id }) => id === before.evaluated.id);
   if (evaluated?.evaluation.state !== 'ready') return null;

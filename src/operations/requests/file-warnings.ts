@@ -6,6 +6,7 @@ import { requestPath } from '../../core/trust/request/request-file.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Repository } from '../../state/repository.ts';
 import type { OperationContext } from '../context.ts';
+import { addRemoval, wasSigned } from '../trust/recorded-removals.ts';
 import { describeClaim, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 import type { RequestLog } from './request-status.ts';
 
@@ -18,8 +19,8 @@ export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSn
   const removed = ledger.snapshots().filter(({ id, state }) => !presentIds.has(id) && isReachable(state, 'scheduled'));
   const claimed = new Map(removed.length === 0 ? [] : ledger.claims().map((claim) => [claim.subject, claim.id]));
   for (const previous of removed) {
-    const { id, history, subject } = previous;
-    if (history.every(({ state }) => state === 'observed' || state === 'verifying')) {
+    const { id, subject } = previous;
+    if (!wasSigned(previous)) {
       ledger.deleteSnapshot(id);
       continue;
     }
@@ -37,7 +38,8 @@ export function reportRemovedRequests({ deps }: OperationContext, trust: TrustSn
     const detail = `${requestPath(id)} is no longer on the branch at commit ${removedAtCommit.slice(0, 12)}${duplicateNote}`;
     if (previous.detail === detail) continue;
     const updated = advanceRequest(previous, ['VERIFY'], { atMs: clock.nowMs(), reason: REMOVED_FROM_BRANCH, detail });
-    ledger.putSnapshot({ ...updated, removedAtCommit });
+    const removals = addRemoval(previous, tip, duplicate ? previous.sinceMs : trust.atMs);
+    ledger.putSnapshot({ ...updated, removedAtCommit, removals });
     const message = redact(`${id} ${REMOVED_FROM_BRANCH}: ${detail}`);
     report(`request ${message}`);
     publishEvent(deps, { stack: '@fleet', level: 'warning', reason: 'Request', message, revision: tip });

@@ -18,6 +18,7 @@ export function createUnconfiguredSource(name: string): Source {
     blob: refuse,
     object: refuse,
     commitsSince: refuse,
+    history: refuse,
     tags: refuse,
     pin: refuse,
     close: async () => {},

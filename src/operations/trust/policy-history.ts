@@ -7,9 +7,10 @@ import {
   type PolicySignature,
 } from '../../core/trust/policy/historical-signatures.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
+import { getStatementCommit } from '../../core/trust/statement-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
-import { getStatementCommit, readStatementsUpToLimit } from './statement-index.ts';
+import { readStatementsUpToLimit } from './statement-index.ts';
 
 /** A larger policy file is invalid. */
 const MAX_POLICY_BYTES = 1024 * 1024;

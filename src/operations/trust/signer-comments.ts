@@ -1,5 +1,6 @@
 // Collects the reasons that signers gave in their verified statements about a request, for display only.
 import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import { getCopyKey } from '../../core/trust/request/statement-copies.ts';
 import {
   parseStatement,
   readStatementReason,
@@ -27,6 +28,7 @@ export async function listSignerComments(trust: TrustSnapshot, id: string): Prom
   const signers = await loadPolicySigners(chain.effective, anchor.revoked);
   const statements = new Map([...ledger.stops().map(({ object }) => [object.oid, object] as const), ...objects]);
   const comments: (SignerComment & { readonly datedMs: number })[] = [];
+  const listed = new Set<string>();
   for (const object of statements.values()) {
     const parse = parseStatement(object);
     if (parse.kind !== 'claims' || parse.claims.subject !== subject) continue;
@@ -36,6 +38,9 @@ export async function listSignerComments(trust: TrustSnapshot, id: string): Prom
     if (reading.kind !== 'statement') continue;
     const { type, principal, oid, datedMs, fleet, ref, environment } = reading.statement;
     if (fleet !== anchor.fleetId || ref !== anchor.ref || environment !== anchor.environment) continue;
+    const key = getCopyKey(reading.statement);
+    if (listed.has(key)) continue;
+    listed.add(key);
     comments.push({ type, principal, oid, reason, datedMs });
   }
   return comments

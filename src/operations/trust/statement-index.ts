@@ -1,13 +1,14 @@
 // Indexes the commits and tags that contain statements, so that an evaluation reads only the relevant objects.
 import { Fault } from '../../core/fault.ts';
-import { readGitObject } from '../../core/trust/signature/git-object.ts';
 import { findMentionedSubjects, parseStatement } from '../../core/trust/statement.ts';
+import { getStatementCommit } from '../../core/trust/statement-commit.ts';
 import type { ListedTag, SignedObject } from '../../ports/source.ts';
 import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 
 const MAX_COMMITS = 200_000;
+const MAX_UNMERGED_COMMITS = 1_000;
 /** Limits the index size. This is enough for years of requests. */
 const MAX_INDEXED_COMMITS = 50_000;
 /** A squash commit can mention several files, but usually only a few. */
@@ -59,6 +60,15 @@ export async function scanStatements(deps: Dependencies, tip: string): Promise<S
     ? new Fault('GIT_TOO_LARGE', `more than ${MAX_INDEXED_COMMITS} commits in this history contain statements`)
     : null;
   return { entries: [...tags.entries, ...commits], incomplete: tags.incomplete ?? overflow };
+}
+
+/** Indexes the commits of a pull request, without storing the result. Throws GIT_TOO_LARGE above the limit. */
+export async function indexUnmergedCommits(
+  deps: Dependencies,
+  commit: string,
+  tip: string,
+): Promise<readonly StatementEntry[]> {
+  return Array.fromAsync(indexObjects(deps, await deps.source.commitsSince(commit, tip, MAX_UNMERGED_COMMITS)));
 }
 
 async function scanTags(
@@ -154,13 +164,6 @@ export async function* readStatementBatches(
         if (object !== null) objects.push(object);
     yield objects;
   }
-}
-
-/** Returns the statement's own commit, or the target of its tag. */
-export function getStatementCommit({ oid, type, bytes }: SignedObject): string | null {
-  if (type === 'commit') return oid;
-  const tag = readGitObject(type, bytes, { strict: true });
-  return tag.kind === 'parsed' && tag.object.kind === 'tag' ? tag.object.target : null;
 }
 
 /**

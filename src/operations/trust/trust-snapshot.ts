@@ -1,21 +1,20 @@
 // Evaluates all requests at a branch tip. It records first-seen times and cancellations, but executes nothing.
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
-import { loadPolicySigners, type PolicySigners } from '../../core/trust/policy/policy-signers.ts';
-import { evaluateRequest, MAX_STATEMENTS } from '../../core/trust/request/evaluate-request.ts';
+import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
 import type { RequestEvaluation, SeenStatement } from '../../core/trust/request/request-evaluation.ts';
 import { isMisnamedRequest, parseRequestPath } from '../../core/trust/request/request-file.ts';
-import { parseStatement, type Statement, verifyStatement } from '../../core/trust/statement.ts';
-import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { Ledger } from '../../ports/ledger.ts';
 import type { SignedObject } from '../../ports/source.ts';
 import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { descendsFrom } from '../source/accept-revision.ts';
 import { findAlteredRequests } from './altered-requests.ts';
 import { readBoundedFile } from './bounded-file.ts';
+import { storeEarlyCancellations } from './cancellations.ts';
 import { loadPolicySnapshot, type PolicySnapshot } from './policy-snapshot.ts';
-import { getStatementCommit, readAllStatements } from './statement-index.ts';
+import { readRecordedRemovals } from './recorded-removals.ts';
+import { placeStatements, readRequestStatements, verifyRequestStatements } from './request-statements.ts';
 
 /** Limits one snapshot, so that flooding requests/ cannot block earlier requests or deploys. */
 const MAX_REQUESTS = 2_000;
@@ -58,31 +57,24 @@ export async function loadTrustSnapshot(
   const { effective } = chain;
   const { files, skippedCount, presentIds } = await readRequestFiles(deps, policySnapshot);
   const subjects = new Set(files.map(({ bytes }) => hashFileBytes(bytes)));
-  const storedCancellations = ledger.stops();
-  const objects = new Map(await readAllStatements(deps, selectStatements(scan.entries, subjects)));
-  for (const { object } of storedCancellations) {
-    const parse = parseStatement(object);
-    if (parse.kind === 'claims' && subjects.has(parse.claims.subject)) objects.set(object.oid, object);
-  }
-  const statements = new Map<string, SeenStatement[]>();
+  const objects = await readRequestStatements(deps, policySnapshot, scan.entries, subjects);
+  const spent = ledger.spent(options.except);
+  const placed = new Map<string, readonly SeenStatement[]>();
   let altered: ReadonlyMap<string, string> = new Map();
   if (effective !== null) {
     const signers = await loadPolicySigners(effective, anchor.revoked);
-    const storedIds = new Set(storedCancellations.map(({ statementId }) => statementId));
-    for (const object of objects.values()) {
-      const seenStatement = await verifyAndRecordStatement(deps, object, signers, policySnapshot);
-      const { reading } = seenStatement;
-      if (reading.kind === 'none') continue;
-      for (const subject of reading.kind === 'statement' ? [reading.statement.subject] : reading.mentions)
-        if (subjects.has(subject)) statements.set(subject, [...(statements.get(subject) ?? []), seenStatement]);
-      if (
-        reading.kind !== 'statement' ||
-        !isCancellation(reading.statement, anchor) ||
-        storedIds.has(reading.statement.id)
-      )
-        continue;
-      ledger.putStop(reading.statement.id, object);
-      storedIds.add(reading.statement.id);
+    await storeEarlyCancellations(deps, policySnapshot, signers, subjects);
+    const statements = await verifyRequestStatements(policySnapshot, signers, objects.values(), { isPreview: false });
+    const recordedRemovals = readRecordedRemovals(ledger, tip, presentIds);
+    for (const { id, path, bytes } of files) {
+      const signed = statements.get(hashFileBytes(bytes));
+      if (signed === undefined || spent.ids.has(id)) continue;
+      // A removal after the claim does not affect the claimed request.
+      const history =
+        id === options.except
+          ? { changes: [], recordedRemovals: new Map() }
+          : { changes: await deps.source.history(tip, 'requests'), recordedRemovals };
+      placed.set(path, await placeStatements(deps, policySnapshot, signed, { path, bytes, ...history }));
     }
     const unsignedFiles = files.filter(
       ({ bytes, isRegularBlob }) => isRegularBlob && !statements.has(hashFileBytes(bytes)),
@@ -95,7 +87,6 @@ export async function loadTrustSnapshot(
       unmatchedEntries,
     );
   }
-  const spent = ledger.spent(options.except);
   const claimDescriptions = new Map(ledger.claims().map(({ id, subject }) => [subject, describeClaim(ledger, id)]));
   const evaluate = (
     path: string,
@@ -107,28 +98,36 @@ export async function loadTrustSnapshot(
       path,
       bytes,
       tip: { tip, descendsFromGenesis, descendsFromAccepted, isRegularBlob },
-      statements: statements.get(hashFileBytes(bytes)) ?? [],
+      statements: placed.get(path) ?? [],
       policy: effective,
       anchor,
-      spent,
+      spent: { ...spent, sinceMs: spent.sinceMs ?? 0 },
       earlierClaim: claimDescriptions.get(hashFileBytes(bytes)),
       signedVersion: altered.get(path),
       // A duplicate that appears after the claim does not block the claimed request.
       duplicates: parseRequestPath(path) === options.except ? [] : duplicates,
       nowMs: atMs,
     });
-  const requests = files.map(({ id, path, bytes, isRegularBlob, duplicates }) => ({
-    id,
-    path,
-    bytes,
-    evaluation: evaluate(path, bytes, isRegularBlob, duplicates),
-  }));
+  const requests = files.map(({ id, path, bytes, isRegularBlob, duplicates }) => {
+    const evaluation = evaluate(path, bytes, isRegularBlob, duplicates);
+    return { id, path, bytes, evaluation: spent.sinceMs === null ? withUnknownOutcome(evaluation) : evaluation };
+  });
   const emptyFile = new Uint8Array();
   const misnamed = (await deps.source.list(tip)).entries
     .filter(({ path }) => isMisnamedRequest(path))
     .slice(0, MAX_MISNAMED)
     .map(({ path }) => ({ id: path, path, bytes: emptyFile, evaluation: evaluate(path, emptyFile, true) }));
   return { ...policySnapshot, objects, requests, misnamed, skippedCount, presentIds };
+}
+
+/** Without a controller's ledger, a request that has or once had enough signatures may have run. */
+function withUnknownOutcome(evaluation: RequestEvaluation): RequestEvaluation {
+  const { state, reason, request, ignored } = evaluation;
+  if (request === null || state === 'rejected' || state === 'withdrawn') return evaluation;
+  const lacksSignatures = ['approvals-missing', 'request-unsigned', 'request-altered'].includes(reason);
+  if (lacksSignatures && ignored.length === 0) return evaluation;
+  const detail = `only the controller knows whether it ran; git alone shows ${reason}`;
+  return { ...evaluation, state: 'unknown', reason: 'outcome-unknown', detail, isFinal: false, untilMs: null };
 }
 
 /** Returns true if the statement refers only to files other than these. */
@@ -150,7 +149,7 @@ interface LoadedRequestFile {
   readonly duplicates: readonly string[];
 }
 
-const isRegular = (mode: string): boolean => mode === '100644' || mode === '100755';
+export const isRegularFile = (mode: string): boolean => mode === '100644' || mode === '100755';
 
 /** Reads request files up to the limits: signed requests first, finished requests last, and otherwise in path order. */
 async function readRequestFiles(
@@ -171,11 +170,11 @@ async function readRequestFiles(
   const files: LoadedRequestFile[] = [];
   const pathsByBlob = new Map<string, string[]>();
   for (const { path, mode, oid } of requestEntries)
-    if (isRegular(mode)) pathsByBlob.set(oid, [...(pathsByBlob.get(oid) ?? []), path]);
+    if (isRegularFile(mode)) pathsByBlob.set(oid, [...(pathsByBlob.get(oid) ?? []), path]);
   let readBytes = 0;
   for (const { id, path, mode, oid } of requestEntries) {
     if (files.length >= MAX_REQUESTS || readBytes > MAX_TOTAL_REQUEST_BYTES) break;
-    const isRegularBlob = isRegular(mode);
+    const isRegularBlob = isRegularFile(mode);
     const bytes = isRegularBlob ? await readBoundedFile(deps, oid) : new Uint8Array();
     readBytes += bytes.length;
     const duplicates = isRegularBlob ? (pathsByBlob.get(oid) ?? []).filter((other) => other !== path).sort() : [];
@@ -187,54 +186,3 @@ async function readRequestFiles(
     presentIds: new Set(requestEntries.map(({ id }) => id)),
   };
 }
-
-/** Selects the statements about these files. One more than the limit per file is enough to refuse that request. */
-function selectStatements(
-  entries: readonly StatementEntry[],
-  subjects: ReadonlySet<string>,
-): readonly StatementEntry[] {
-  const counts = new Map<string, number>();
-  return entries.filter((entry) => {
-    const belowLimit = entry.subjects.filter(
-      (subject) => subjects.has(subject) && (counts.get(subject) ?? 0) <= MAX_STATEMENTS,
-    );
-    for (const subject of belowLimit) counts.set(subject, (counts.get(subject) ?? 0) + 1);
-    return belowLimit.length > 0;
-  });
-}
-
-async function verifyAndRecordStatement(
-  deps: Dependencies,
-  object: SignedObject,
-  signers: PolicySigners,
-  policySnapshot: PolicySnapshot,
-): Promise<SeenStatement> {
-  const { anchor, ledger, atMs, descendsFromGenesis, descendsFromAccepted } = policySnapshot;
-  const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
-  if (reading.kind !== 'statement') return { reading, firstSeenMs: null, isAfterBeginning: false };
-  const { id, expiresMs, datedMs } = reading.statement;
-  const beginning = ledger.beginning();
-  const isAfterBeginning =
-    beginning !== null &&
-    datedMs < beginning.atMs + anchor.clockSkewMs &&
-    (await isSignedAfterCommit(deps, beginning.tip, object));
-  const storedFirstSeenMs = ledger.findFirstSeen(id);
-  // Do not record an expired statement. It no longer counts, and would be stored and cleaned up over and over.
-  if (storedFirstSeenMs !== null || expiresMs <= atMs)
-    return { reading, firstSeenMs: storedFirstSeenMs ?? atMs, isAfterBeginning };
-  const shouldRecord = descendsFromGenesis && descendsFromAccepted;
-  const firstSeenMs = shouldRecord ? ledger.firstSeen(id, atMs, expiresMs) : null;
-  return { reading, firstSeenMs, isAfterBeginning };
-}
-
-async function isSignedAfterCommit(deps: Dependencies, tip: string | null, object: SignedObject): Promise<boolean> {
-  const commit = getStatementCommit(object);
-  return tip !== null && commit !== null && commit !== tip && (await descendsFrom(deps, commit, tip));
-}
-
-/** Detects a rejection or withdrawal for this anchor. The signer's permission is checked on each evaluation. */
-const isCancellation = ({ type, fleet, ref, environment }: Statement, anchor: TrustAnchor): boolean =>
-  (type === 'reject' || type === 'withdraw') &&
-  fleet === anchor.fleetId &&
-  ref === anchor.ref &&
-  environment === anchor.environment;

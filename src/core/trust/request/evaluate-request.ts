@@ -22,6 +22,7 @@ import type {
 } from './request-evaluation.ts';
 import { parseRequestPath, type RequestFile, readRequest } from './request-file.ts';
 import { findRequestRules } from './request-rules.ts';
+import { mergeCopies, repeatsVerified, type VerifiedStatement } from './statement-copies.ts';
 
 /**
  * Never throws: an internal error refuses the request. Archive contents are not checked here, so the runner must verify
@@ -53,13 +54,6 @@ const EMPTY_EVALUATION: RequestEvaluation = {
   ignored: [],
   nonces: [],
 };
-
-/** A verified statement with its ledger facts. */
-interface VerifiedStatement {
-  readonly statement: Statement;
-  readonly firstSeenMs: number;
-  readonly isAfterBeginning: boolean;
-}
 
 /** Limits the statements per request. All must be verified on every evaluation, because any may be a rejection. */
 export const MAX_STATEMENTS = 1_000;
@@ -149,7 +143,7 @@ class Evaluation {
   }
 
   #applyRules(file: RequestFile, policy: PolicyVersion, statements: readonly SeenStatement[]): RequestEvaluation {
-    const verified = this.#selectVerified(statements, policy);
+    const verified = this.#selectVerified(statements, file, policy);
     const cancellations = verified.filter(({ statement }) => isCancellation(statement));
     const supporting = this.#selectSupporting(verified, file, policy);
     const requests = supporting.filter(({ statement }) => statement.type === 'request');
@@ -212,12 +206,20 @@ class Evaluation {
   }
 
   /** Selects the verified statements for this fleet, ref and environment, without duplicates, in first-seen order. */
-  #selectVerified(statements: readonly SeenStatement[], policy: PolicyVersion): readonly VerifiedStatement[] {
+  #selectVerified(
+    statements: readonly SeenStatement[],
+    file: RequestFile,
+    policy: PolicyVersion,
+  ): readonly VerifiedStatement[] {
     const { anchor, nowMs } = this.#input;
     const verified: VerifiedStatement[] = [];
-    for (const { reading, firstSeenMs, isAfterBeginning } of statements) {
+    const verifiedNonces = new Set(
+      statements.flatMap(({ reading }) => (reading.kind === 'statement' ? [reading.statement.nonce] : [])),
+    );
+    for (const { reading, firstSeenMs, isAfterBeginning, laterRemoval } of statements) {
       if (reading.kind === 'none') continue;
       if (reading.kind === 'refused') {
+        if (repeatsVerified(reading, file.sha256, verifiedNonces)) continue;
         const { oid, statementId, reason, detail } = reading;
         this.#ignored.push({ oid, statementId, principal: null, reason, detail });
         continue;
@@ -234,13 +236,13 @@ class Evaluation {
         [!isCancellation(statement) && (firstSeenMs === null || !Number.isFinite(firstSeenMs)), 'not-seen'],
       ]);
       if (ignoreReason !== null) this.#ignore(statement, ignoreReason);
-      else verified.push({ statement, firstSeenMs: firstSeenMs ?? nowMs, isAfterBeginning });
+      else verified.push({ statement, firstSeenMs: firstSeenMs ?? nowMs, isAfterBeginning, laterRemoval });
     }
     const byId = new Map<string, VerifiedStatement>();
     for (const entry of verified.sort(compareFirstSeen))
       if (byId.has(entry.statement.id)) this.#ignore(entry.statement, 'statement-repeated');
       else byId.set(entry.statement.id, entry);
-    return [...byId.values()];
+    return mergeCopies([...byId.values()]);
   }
 
   /**
@@ -255,7 +257,7 @@ class Evaluation {
     const { anchor, nowMs, spent } = this.#input;
     const sinceMs = spent.sinceMs ?? Number.NaN;
     const nonces = new Set<string>();
-    return verified.filter(({ statement, firstSeenMs, isAfterBeginning }) => {
+    return verified.filter(({ statement, firstSeenMs, isAfterBeginning, laterRemoval }) => {
       const { nonce, expiresMs, datedMs } = statement;
       // The first statement seen with a nonce uses it up, even if that statement is ignored.
       const isDuplicate = nonces.has(nonce);
@@ -266,6 +268,7 @@ class Evaluation {
         // again. A fast clock can date a used statement after the ledger's creation, so within the clock skew its
         // position in history decides. This check comes first because the statement may have run under another policy.
         [!(isAfterBeginning ? datedMs >= sinceMs : datedMs >= sinceMs + anchor.clockSkewMs), 'predates-ledger'],
+        [laterRemoval !== undefined, 'predates-removal'],
         [statement.policy !== policy.sha256, 'other-policy'],
         [!(nowMs < expiresMs), 'statement-expired'],
         [!(firstSeenMs <= nowMs + anchor.clockSkewMs), 'seen-in-future'],
@@ -274,7 +277,8 @@ class Evaluation {
         [spent.nonces.has(nonce), 'nonce-spent'],
         [isDuplicate, 'nonce-duplicated'],
       ]);
-      if (ignoreReason !== null) this.#ignore(statement, ignoreReason);
+      const detail = ignoreReason === 'predates-removal' ? `removed at commit ${laterRemoval?.slice(0, 12)}` : '';
+      if (ignoreReason !== null) this.#ignore(statement, ignoreReason, detail);
       return ignoreReason === null;
     });
   }
@@ -301,6 +305,8 @@ class Evaluation {
     const ignoredRequests = this.#ignored.filter(({ oid }) => requestOids.has(oid));
     const spent = ignoredRequests.find(({ reason }) => reason === 'nonce-spent');
     if (spent !== undefined) return this.#refuse('nonce-replayed', spent.oid);
+    const cancelled = ignoredRequests.find(({ reason }) => reason === 'predates-removal');
+    if (cancelled !== undefined) return this.#refuse('request-cancelled', cancelled.detail);
     const requestStatement = ignoredRequests[0];
     const { signedVersion: earlier } = this.#input;
     if (requestStatement === undefined && earlier !== undefined) return this.#refuse('request-altered', earlier);

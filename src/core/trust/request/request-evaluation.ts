@@ -21,10 +21,12 @@ export interface SeenStatement {
   /** When the ledger first saw a verified statement with this ID, or null if it has no record. */
   readonly firstSeenMs: number | null;
   /**
-   * True if the statement is known to descend from the ledger's initial tip, so it cannot have been used before the
+   * True if the statement or its file is newer than the ledger's initial tip, so it cannot have been used before the
    * ledger existed. This only matters when clock skew makes the statement's date inconclusive.
    */
   readonly isAfterBeginning: boolean;
+  /** A commit that removed the request's file, if the statement was not signed on top of it. */
+  readonly laterRemoval?: string | undefined;
 }
 
 /** The IDs, contents and nonces that earlier claims consumed. */
@@ -81,7 +83,9 @@ export type EvaluationState =
   | 'rejected'
   | 'expired'
   | 'withdrawn'
-  | 'refused';
+  | 'refused'
+  /** No controller has used this state directory, so the request may or may not have run. */
+  | 'unknown';
 
 export interface RequestEvaluation {
   readonly state: EvaluationState;

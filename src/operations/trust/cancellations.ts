@@ -1,0 +1,57 @@
+// Keeps signed rejections and withdrawals in the ledger, because anyone with push access can overwrite their tags.
+import type { PolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import { parseStatement, type Statement, type StatementClaims, verifyStatement } from '../../core/trust/statement.ts';
+import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
+import type { SignedObject } from '../../ports/source.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { PolicySnapshot } from './policy-snapshot.ts';
+import { readStatementBatches } from './statement-index.ts';
+
+/** An invalid signature can become valid, for example when the revocation list is repaired. */
+const REVERIFY_MS = 60_000;
+
+/** Detects a rejection or withdrawal for this anchor. The signer's permission is checked on each evaluation. */
+const isCancellation = ({ type, fleet, ref, environment }: StatementClaims, anchor: TrustAnchor): boolean =>
+  (type === 'reject' || type === 'withdraw') &&
+  fleet === anchor.fleetId &&
+  ref === anchor.ref &&
+  environment === anchor.environment;
+
+/** Does nothing for other statements. */
+export function storeCancellation(
+  { anchor, ledger }: PolicySnapshot,
+  statement: Statement,
+  object: SignedObject,
+): void {
+  if (isCancellation(statement, anchor)) ledger.putStop(statement.id, object);
+}
+
+/** Stores the rejections and withdrawals about files that are not on the branch. Such a file may be merged later. */
+export async function storeEarlyCancellations(
+  deps: Dependencies,
+  snapshot: PolicySnapshot,
+  signers: PolicySigners,
+  presentSubjects: ReadonlySet<string>,
+): Promise<void> {
+  const { anchor, ledger, scan, atMs } = snapshot;
+  const { skippedStatements } = deps.state;
+  const storedOids = new Set(ledger.stops().map(({ object }) => object.oid));
+  const entries = scan.entries.filter(
+    ({ oid, isPolicy, subjects }) =>
+      !isPolicy &&
+      subjects.some((subject) => !presentSubjects.has(subject)) &&
+      !storedOids.has(oid) &&
+      (skippedStatements.get(oid) ?? 0) <= atMs,
+  );
+  for await (const objects of readStatementBatches(deps, entries))
+    for (const object of objects) {
+      const parse = parseStatement(object);
+      if (parse.kind !== 'claims' || !isCancellation(parse.claims, anchor)) {
+        skippedStatements.set(object.oid, Number.POSITIVE_INFINITY);
+        continue;
+      }
+      const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
+      if (reading.kind === 'statement') storeCancellation(snapshot, reading.statement, object);
+      skippedStatements.set(object.oid, atMs + REVERIFY_MS);
+    }
+}
