@@ -16,22 +16,32 @@ const CONTENT_FAULTS: ReadonlySet<string> = new Set(['GIT_TOO_LARGE', 'GIT_REFUS
 
 export const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
 
+/** The worst state wins, and only the sections in that state contribute to the description. */
+export function mergeSections(sections: readonly Section[]): Section {
+  const hasState = (state: Section['state']): boolean => sections.some((section) => section.state === state);
+  const state = hasState('failure') ? 'failure' : hasState('pending') ? 'pending' : 'success';
+  return {
+    state,
+    markdown: joinBlocks(sections.map(({ markdown }) => markdown)),
+    description: sections.flatMap((section) => (section.state === state ? section.description : [])).join('; '),
+    isProvisional: hasState('pending') || sections.some(({ isProvisional }) => isProvisional),
+  };
+}
+
 export function composeReport(
   sections: readonly Section[],
   options: { readonly head: string; readonly maxBytes: number; readonly redact: (text: string) => string },
 ): PullRequestReport {
   const { head, maxBytes, redact } = options;
-  const hasState = (state: Section['state']): boolean => sections.some((section) => section.state === state);
-  const state = hasState('failure') ? 'failure' : hasState('pending') ? 'pending' : 'success';
-  const descriptions = sections.filter((section) => section.state === state).map(({ description }) => description);
+  const { state, description, isProvisional } = mergeSections(sections);
   // Each section has its own share, so that a long plan cannot push a request out of the comment.
   const share = Math.floor((maxBytes - RESERVED_BYTES) / Math.max(1, sections.length));
   const isEmpty = sections.length === 0;
   return {
     state,
     isEmpty,
-    isFinal: !hasState('pending') && !sections.some(({ isProvisional }) => isProvisional),
-    description: isEmpty ? 'Nothing to deploy or approve' : redact(descriptions.join('; ')).replaceAll(/\s+/g, ' '),
+    isFinal: !isProvisional,
+    description: isEmpty ? 'Nothing to deploy or approve' : redact(description).replaceAll(/\s+/g, ' '),
     markdown: joinBlocks([
       ...sections.map(({ markdown }) => limitSize(redact(markdown), share)),
       isEmpty ? 'This pull request changes no stack, request or policy.' : null,

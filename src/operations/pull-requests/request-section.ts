@@ -1,0 +1,137 @@
+// The comment section for the requests that a pull request adds, changes or removes.
+import { code, joinBlocks, list } from '../../core/markdown/markdown.ts';
+import { decideRequestVerdict, formatRequest } from '../../core/markdown/request.ts';
+import { isTerminal } from '../../core/request/lifecycle.ts';
+import type { RequestSummary } from '../../core/request/summary.ts';
+import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
+import { summariseRequest } from '../requests/summarise-request.ts';
+import { readBoundedFile } from '../trust/bounded-file.ts';
+import { previewRequests } from '../trust/preview-requests.ts';
+import { loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+import { mergeSections } from './compose-report.ts';
+import type { Section, SectionInput, SectionProvider } from './section.ts';
+
+const MAX_REQUESTS = 20;
+/** A summary reads the archive store and measures volumes, which is too slow for every poll. */
+const SUMMARY_TTL_MS = 5 * 60_000;
+/** The comment shows these fields in rows of their own. */
+const COMMON_FIELDS = new Set(['apiVersion', 'kind', 'stack', 'stacks', 'archive', 'reason', 'expires', 'nonce']);
+
+export function createRequestSection(): SectionProvider {
+  const summaries = new Map<string, { readonly summary: RequestSummary; readonly atMs: number }>();
+  return async (input) => {
+    const { ctx, source, head, changedPaths, signal } = input;
+    const { clock, trust: config } = ctx.deps;
+    const relevant = changedPaths.filter((path) => parseRequestPath(path) !== null || isMisnamedRequest(path));
+    if (relevant.length === 0) return null;
+    const present = new Set((await source.list(head)).entries.map(({ path }) => path));
+    const written = relevant.filter((path) => present.has(path));
+    const removals = describeRemovals(
+      input,
+      relevant.filter((path) => !present.has(path)),
+    );
+    if (written.length === 0) return removals;
+    if (!config?.anchor) return refuse('Requests', 'the controller has no `trust.anchor`, so it runs no request');
+    if (written.length > MAX_REQUESTS)
+      return refuse('Requests', `more than ${MAX_REQUESTS} requests cannot be shown, so split the pull request`);
+
+    for (const [key, { atMs }] of summaries) if (clock.nowMs() - atMs > SUMMARY_TTL_MS) summaries.delete(key);
+    const summarise = async (id: string, evaluation: RequestEvaluation | null): Promise<RequestSummary> => {
+      const { subject, state, reason, detail, requester, approvals, mayStillSign } = evaluation ?? {};
+      const signed = [requester, ...(approvals ?? [])].map((signature) => signature?.principal);
+      // Before the merge, the end of a `minDelay` moves with the clock.
+      const cause = reason === 'delay-running' && input.mergeCommit === null ? '' : detail;
+      const key = JSON.stringify([id, subject, state, reason, cause, signed, mayStillSign, config.ledger?.snapshot(id)]);
+      const cached = summaries.get(key);
+      if (cached) return cached.summary;
+      const summary = await summariseRequest(ctx, { id, evaluation }, signal);
+      summaries.set(key, { summary, atMs: clock.nowMs() });
+      return summary;
+    };
+    const trust = await loadCurrentTrust(input);
+    const sections: Section[] = [];
+    for (const path of written) sections.push(await describeFile(input, trust, path, summarise));
+    return mergeSections(removals ? [...sections, removals] : sections);
+  };
+}
+
+/** The controller may accept a newer commit at any time, and the older one would then look like rewritten history. */
+async function loadCurrentTrust({ ctx: { deps }, snapshot }: SectionInput): Promise<TrustSnapshot> {
+  const load = () => loadTrustSnapshot(deps, deps.trust?.ledger?.acceptedTip() ?? snapshot.revision.commit);
+  const trust = await load();
+  return trust.descendsFromAccepted ? trust : load();
+}
+
+async function describeFile(
+  { ctx, source, head, mergeCommit }: SectionInput,
+  trust: TrustSnapshot,
+  path: string,
+  summarise: (id: string, evaluation: RequestEvaluation | null) => Promise<RequestSummary>,
+): Promise<Section> {
+  const { redact, clock } = ctx.deps;
+  const id = parseRequestPath(path);
+  if (id === null)
+    return refuse(code(redact(path)), 'this is not a request, because its name is not `requests/ID.yaml` in lower case');
+  const deps = { ...ctx.deps, source };
+  const entry = (await source.list(head)).entries.find((candidate) => candidate.path === path);
+  const bytes = entry?.mode.startsWith('100') ? await readBoundedFile(deps, entry.oid) : new Uint8Array();
+  const subject = hashFileBytes(bytes);
+  const onBranch = trust.requests.find((request) => request.id === id);
+  const stored = trust.ledger.snapshot(id);
+  const isOnBranch = onBranch !== undefined && hashFileBytes(onBranch.bytes) === subject;
+  const isMerged = isOnBranch || mergeCommit !== null;
+  const hasOwnRecord = stored?.subject === subject;
+  const isUsed = stored !== null && (isTerminal(stored.state) || trust.ledger.spent().ids.has(id));
+  // The outcome of an earlier request with this ID must not pass for the outcome of this one.
+  if (isUsed && !(isMerged && hasOwnRecord))
+    return refuse(`Request ${code(id)}`, 'this ID was already used, so create a new request');
+  if (mergeCommit !== null && !isOnBranch && !isUsed && (onBranch || !hasOwnRecord))
+    return refuse(`Request ${code(id)}`, 'a later commit changed or removed the file, so this version does not run');
+
+  const evaluation = isMerged
+    ? isOnBranch
+      ? onBranch.evaluation
+      : null
+    : ((await previewRequests(deps, trust, head, [path]))[0]?.evaluation ?? null);
+  const summary = await summarise(id, evaluation);
+  const fields = Object.entries(readRequest(path, bytes).file?.request ?? {})
+    .filter(([name]) => !COMMON_FIELDS.has(name))
+    .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)] as const);
+  const { state, headline } = decideRequestVerdict(summary, isMerged);
+  // Escaping can split a secret, so the values are redacted before they are formatted.
+  const view = redactStrings({ summary, fields }, redact);
+  return {
+    markdown: formatRequest({ ...view, isMerged, nowMs: clock.nowMs() }),
+    state,
+    description: `${headline}: ${id}`,
+    isProvisional: !summary.isFinished && summary.state !== 'gone',
+  };
+}
+
+function describeRemovals({ ctx, mergeCommit }: SectionInput, paths: readonly string[]): Section | null {
+  const ids = paths.flatMap((path) => parseRequestPath(path) ?? []);
+  if (ids.length === 0) return null;
+  const describe = (id: string): string => {
+    const { ledger } = ctx.deps.trust ?? {};
+    const state = ledger?.snapshot(id)?.state;
+    if (state && (isTerminal(state) || ledger?.receipt(id))) return `${code(id)} is not affected: its state is ${state}`;
+    return `${code(id)} is cancelled${mergeCommit === null ? ' by the merge' : ''}`;
+  };
+  return {
+    markdown: joinBlocks(['### Removed requests', list(ids.slice(0, 100).map(describe))]),
+    state: 'success',
+    description: 'Removes requests',
+  };
+}
+
+/** `title` and `reason` are Markdown. */
+const refuse = (title: string, reason: string): Section => ({
+  markdown: `### ${title}: Refused\n\n${reason[0]?.toUpperCase()}${reason.slice(1)}.`,
+  state: 'failure',
+  description: `Refused: ${reason.replaceAll('`', '')}`,
+});
+
+const redactStrings = <T>(value: T, redact: (text: string) => string): T =>
+  JSON.parse(JSON.stringify(value), (_key, item: unknown) => (typeof item === 'string' ? redact(item) : item)) as T;
