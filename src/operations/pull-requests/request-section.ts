@@ -94,7 +94,7 @@ async function describeFile(
     ? isOnBranch
       ? onBranch.evaluation
       : null
-    : ((await previewRequests(deps, trust, head, [path]))[0]?.evaluation ?? null);
+    : ((await previewRequests(deps, trust, head, [path])).requests[0]?.evaluation ?? null);
   const summary = await summarise(id, evaluation);
   const fields = Object.entries(readRequest(path, bytes).file?.request ?? {})
     .filter(([name]) => !COMMON_FIELDS.has(name))
