@@ -66,7 +66,8 @@ export function formatRequest(view: RequestView): string {
 function explainState({ summary, isMerged }: RequestView): string | null {
   const { id, state, reason, detail, snapshot } = summary;
   if (['awaitingApprovals', 'ready', 'claimed', 'executing'].includes(state)) return null;
-  if (reason === 'delay-running' && !isMerged) return "It runs when the policy's `minDelay` has passed after the merge.";
+  if (reason === 'delay-running' && !isMerged)
+    return "It runs when the policy's `minDelay` has passed after the merge.";
   // The free space in the detail changes at every poll.
   if (reason === WAITING_REASON && snapshot?.waitCode) return `It waits for free space (${code(snapshot.waitCode)}).`;
   const isExplained = state !== 'succeeded' && Object.hasOwn(AUTHORISATION_CODES, reason);
@@ -112,7 +113,9 @@ function formatRoughAge(ms: number): string {
 function formatLosses({ discards, state, isFinished, kind }: RequestSummary): string | null {
   if (kind === null || (isFinished && state !== 'succeeded')) return null;
   if (isFinished)
-    return discards?.length ? `**What was lost**\n\n${list(discards.map((lost) => text(formatDiscarded(lost))))}` : null;
+    return discards?.length
+      ? `**What was lost**\n\n${list(discards.map((lost) => text(formatDiscarded(lost))))}`
+      : null;
   if (discards === null) return '**What will be lost** is unknown.';
   if (discards.length === 0) return 'No existing data will be lost.';
   const roundUp = (bytes: number | null) => (bytes === null ? null : 2 ** Math.max(20, Math.ceil(Math.log2(bytes))));

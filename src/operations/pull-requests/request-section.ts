@@ -43,7 +43,16 @@ export function createRequestSection(): SectionProvider {
       const signed = [requester, ...(approvals ?? [])].map((signature) => signature?.principal);
       // Before the merge, the end of a `minDelay` moves with the clock.
       const cause = reason === 'delay-running' && input.mergeCommit === null ? '' : detail;
-      const key = JSON.stringify([id, subject, state, reason, cause, signed, mayStillSign, config.ledger?.snapshot(id)]);
+      const key = JSON.stringify([
+        id,
+        subject,
+        state,
+        reason,
+        cause,
+        signed,
+        mayStillSign,
+        config.ledger?.snapshot(id),
+      ]);
       const cached = summaries.get(key);
       if (cached) return cached.summary;
       const summary = await summariseRequest(ctx, { id, evaluation }, signal);
@@ -73,7 +82,10 @@ async function describeFile(
   const { redact, clock } = ctx.deps;
   const id = parseRequestPath(path);
   if (id === null)
-    return refuse(code(redact(path)), 'this is not a request, because its name is not `requests/ID.yaml` in lower case');
+    return refuse(
+      code(redact(path)),
+      'this is not a request, because its name is not `requests/ID.yaml` in lower case',
+    );
   const deps = { ...ctx.deps, source };
   const entry = (await source.list(head)).entries.find((candidate) => candidate.path === path);
   const bytes = entry?.mode.startsWith('100') ? await readBoundedFile(deps, entry.oid) : new Uint8Array();
@@ -116,7 +128,8 @@ function describeRemovals({ ctx, mergeCommit }: SectionInput, paths: readonly st
   const describe = (id: string): string => {
     const { ledger } = ctx.deps.trust ?? {};
     const state = ledger?.snapshot(id)?.state;
-    if (state && (isTerminal(state) || ledger?.receipt(id))) return `${code(id)} is not affected: its state is ${state}`;
+    if (state && (isTerminal(state) || ledger?.receipt(id)))
+      return `${code(id)} is not affected: its state is ${state}`;
     return `${code(id)} is cancelled${mergeCommit === null ? ' by the merge' : ''}`;
   };
   return {
