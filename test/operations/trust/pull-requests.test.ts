@@ -68,6 +68,9 @@ describe('a pull request', () => {
 
   it("runs although it branched off before a new ledger's first commit", async () => {
     const fleet = await open();
+    fleet.commit({ 'a.txt': 'main moves on' });
+    fleet.deleteLedger();
+    await fleet.poll();
     const { subject, head } = propose(fleet, 'main~1');
     approveByTags(fleet, subject, head);
     squash(fleet);
