@@ -1,6 +1,8 @@
 // Tests requests that arrive through pull requests: merge methods, early rejections and removals.
 import { describe, expect, it } from 'vitest';
 import { listRequests } from '../../../src/app/requests/list.ts';
+import type { RequestHost } from '../../../src/operations/requests/request-host.ts';
+import { runRequests } from '../../../src/operations/requests/run-requests.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import { previewRequests } from '../../../src/operations/trust/preview-requests.ts';
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
@@ -119,6 +121,25 @@ describe('a pull request', () => {
     fleet.git('tag', '-f', name, head);
     squash(fleet);
     expect(await fleet.poll()).toEqual({ one: expected });
+  });
+
+  it('is not claimed if a rejection tag arrives while it is planned', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    approveByTags(fleet, subject);
+    const { source, trust } = fleet.ctx.deps;
+    const tip = await source.fetch();
+    const host: RequestHost = {
+      getTip: () => tip,
+      async runUnlocked(work) {
+        fleet.tag(fleet.message('reject', subject), 'cleo');
+        await source.fetch();
+        return work();
+      },
+    };
+    await fleet.sim.run(runRequests(fleet.ctx, tip, new AbortController().signal, undefined, undefined, host));
+    expect(trust?.ledger?.claims()).toEqual([]);
+    expect(await fleet.poll()).toEqual({ one: 'rejected rejected-by-approver' });
   });
 
   it("lists a signer's reason once for a commit and its tag", async () => {
