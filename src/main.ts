@@ -54,6 +54,7 @@ async function main(): Promise<number> {
     argv,
     rawObjects: async () => (await import('./adapters/git/objects/raw-objects.ts')).createRawObjectSource(),
     clone: async () => (await import('./adapters/git/clone/clone.ts')).openCurrentClone(),
+    hasState: async (flags) => (await import('./bootstrap/open-app.ts')).hasState(flags),
     checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),
     bundled: async () => readBundledApps(),
     stop: stop.signal,

@@ -1,5 +1,5 @@
 // Opens the application for one command. The heavy modules are loaded only after the settings have proved valid.
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Flags, OpenedApp, RequiredResources } from '../cli/command.ts';
@@ -70,4 +70,9 @@ export async function openApp(
       if (scratch) rmSync(scratch, { recursive: true, force: true });
     },
   };
+}
+
+/** Whether the state directory has a database. Throws UsageError for invalid settings. */
+export async function hasState(flags: Flags): Promise<boolean> {
+  return existsSync(join((await loadSettings(flags, { detached: true })).stateDir, 'windlass.db'));
 }

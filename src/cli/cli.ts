@@ -28,6 +28,8 @@ export interface CliOptions {
   readonly open: (flags: Flags, needs: RequiredResources) => Promise<OpenedApp>;
   readonly rawObjects?: () => Promise<RawObjectSource>;
   readonly clone?: () => Promise<Clone>;
+  readonly hasState?: (flags: Flags) => Promise<boolean>;
+  readonly connectForge?: CommandContext['connectForge'];
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
@@ -78,6 +80,8 @@ export async function runCli(options: CliOptions): Promise<number> {
       openApp: async (needs) => (await open(needs)).app,
       ...(options.rawObjects ? { rawObjects: options.rawObjects } : {}),
       ...(options.clone ? { clone: options.clone } : {}),
+      hasState: async () => (await options.hasState?.(flags)) ?? false,
+      ...(options.connectForge ? { connectForge: options.connectForge } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },

@@ -3,6 +3,7 @@
 import type { App } from '../app/app.ts';
 import type { Call } from '../app/call.ts';
 import type { Clone } from '../app/clone/clone-service.ts';
+import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
@@ -57,6 +58,9 @@ export interface CommandContext {
   readonly rawObjects?: () => Promise<RawObjectSource>;
   /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
   readonly clone?: () => Promise<Clone>;
+  /** Whether the state directory has been used. Unlike `open`, this creates nothing. */
+  readonly hasState?: () => Promise<boolean>;
+  readonly connectForge?: ConnectForge;
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
   /** Reads the bundled app catalog, as file contents keyed by their path below `apps/`. */

@@ -131,20 +131,23 @@ export class Io implements Painter {
 
   /** Prompts on the terminal. Only `y` and `yes` confirm; end of input declines. */
   async confirm(question: string, signal: AbortSignal): Promise<boolean> {
-    if (signal.aborted) return false;
+    return /^y(es)?$/i.test((await this.ask(`${question} [y/N] `, signal)) ?? '');
+  }
+
+  /** Prompts on the terminal and returns the trimmed answer, or null if the user cancels or the input ends. */
+  async ask(prompt: string, signal: AbortSignal): Promise<string | null> {
+    if (signal.aborted || this.#in.readableEnded) return null;
     const readline = createInterface({ input: this.#in, output: this.#err });
     const cancel = new AbortController();
     const onAbort = (): void => cancel.abort();
     signal.addEventListener('abort', onAbort, { once: true });
     try {
-      return await new Promise<boolean>((resolve) => {
-        const decline = (): void => resolve(false);
+      return await new Promise<string | null>((resolve) => {
+        const decline = (): void => resolve(null);
         readline.once('close', decline);
         readline.once('SIGINT', decline);
         cancel.signal.addEventListener('abort', decline, { once: true });
-        readline
-          .question(`${question} [y/N] `, { signal: cancel.signal })
-          .then((answer) => resolve(/^y(es)?$/i.test(answer.trim())), decline);
+        readline.question(prompt, { signal: cancel.signal }).then((answer) => resolve(answer.trim()), decline);
       });
     } finally {
       signal.removeEventListener('abort', onAbort);

@@ -43,7 +43,7 @@ export async function publish(remote: CloneRemote | null, input: PushInput): Pro
     ...(branch === undefined ? [] : [remote === null ? branch.name : `${branch.commit}:refs/heads/${branch.name}`]),
     ...tags.map((tag) => `refs/tags/${tag}`),
   ];
-  const command = `git push ${refs.length > 1 ? '--atomic ' : ''}${name} ${refs.join(' ')}`;
+  const command = `git push ${remote === null && branch ? '-u ' : ''}${name} ${refs.join(' ')}`;
   if (remote === null) return { state: 'local', remote: name, command, log: [] };
   const { isPushed, log } = await remote.push(input);
   return { state: isPushed ? 'published' : 'failed', remote: name, command, log };

@@ -22,6 +22,8 @@ export interface CloneFile {
 export interface CloneObject {
   readonly oid: string;
   readonly type: 'commit' | 'tag';
+  /** Set for a tag that exists only under a ref that differs from its own name. */
+  readonly ref?: string;
   readonly bytes: Uint8Array;
 }
 

@@ -3,14 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
 import { type AuthorisationCode, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
-import type { PolicyVersion } from '../../core/trust/policy/policy-file.ts';
+import { hashFileBytes, type PolicyVersion } from '../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
 import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { requestPath } from '../../core/trust/request/request-file.ts';
+import { findLaterRemoval, findRemovals } from '../../core/trust/request/request-removals.ts';
 import { findRequestRules } from '../../core/trust/request/request-rules.ts';
 import type { ReasonCode } from '../../core/trust/signature/signature-reasons.ts';
 import {
+  findMentionedSubjects,
   formatStatement,
   type StatementClaims,
   type StatementType,
@@ -39,6 +41,8 @@ export interface StatementResult {
   /** The object ID of the commit or tag. */
   readonly oid: string;
   readonly tag: string | null;
+  /** The tag that repeats a signed commit. */
+  readonly twinTag?: string;
   readonly principal: string | null;
   /** The reason why the statement does not count, or null if it counts. */
   readonly lacks: {
@@ -194,13 +198,24 @@ export class CloneService {
       bytes: file.bytes,
       statements: objects,
     });
+    // A request on another branch is also cancelled by a removal on the tracked branch.
+    const descends = (later: string, earlier: string): Promise<boolean> => this.clone.descends(later, earlier);
+    const tracked = authority.commit === commit ? [] : await this.clone.history(authority.commit, 'requests');
+    const removals = await findRemovals([...this.#history.changes, ...tracked], file, descends);
+    const laterRemovals: (string | undefined)[] = [];
+    for (const object of objects)
+      laterRemovals.push(
+        findMentionedSubjects(object).includes(hashFileBytes(file.bytes))
+          ? await findLaterRemoval(removals, object, descends)
+          : undefined,
+      );
     const evaluation = evaluateRequest({
       path: file.path,
       bytes: file.bytes,
       tip: {
         tip: commit,
-        descendsFromGenesis: await this.clone.descends(commit, anchor.genesis),
-        // Only the controller knows which commits were accepted and which requests were claimed.
+        // Only the controller knows its genesis, which commits were accepted and which requests were claimed.
+        descendsFromGenesis: true,
         descendsFromAccepted: true,
         isRegularBlob: true,
       },
@@ -208,6 +223,7 @@ export class CloneService {
         reading,
         firstSeenMs: estimateFirstSeen(reading, now.getTime(), index),
         isAfterBeginning: true,
+        laterRemoval: laterRemovals[index],
       })),
       policy,
       anchor,
@@ -291,7 +307,10 @@ export class CloneService {
     });
     if (reading.kind !== 'statement')
       return reading.kind === 'refused' ? refuse(reading.reason, reading.detail) : refuse('trailer-missing', '');
-    const ignored = evaluation.ignored.find((entry) => entry.oid === oid);
+    // A commit and its tag share a nonce, and the evaluation names only one of them.
+    const { nonce } = reading.statement;
+    const isCounted = [evaluation.requester, ...evaluation.approvals].some((signature) => signature?.nonce === nonce);
+    const ignored = isCounted ? undefined : evaluation.ignored.find((entry) => entry.oid === oid);
     if (ignored?.reason === 'nobody-asks' && evaluation.request !== null) {
       // The evaluation skips the other checks of an approval until the requester has signed. Run them here, so that an
       // approval that can never count is not reported as pending.
@@ -310,9 +329,9 @@ export class CloneService {
     if (ignored) return refuse(ignored.reason, ignored.detail);
     const counts =
       type === 'request'
-        ? evaluation.requester?.oid === oid && evaluation.state !== 'refused'
+        ? isCounted && evaluation.state !== 'refused'
         : type === 'approve'
-          ? evaluation.approvals.some((entry) => entry.oid === oid)
+          ? isCounted
           : evaluation.state !== 'refused' || evaluation.reason === 'request-copied';
     return counts ? { oid, principal, lacks: null } : refuse(evaluation.reason, evaluation.detail);
   }

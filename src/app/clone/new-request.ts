@@ -3,13 +3,11 @@
 import { formatInstant, getRequestOperation } from '../../core/spec/kinds/request.ts';
 import { stringifyDocument } from '../../core/spec/yaml.ts';
 import { getMinDelayMs } from '../../core/trust/policy/policy-rule.ts';
-import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { parseRequestPath, type RequestFile, readRequest, requestPath } from '../../core/trust/request/request-file.ts';
 import { findRequestRules, type RequestRules } from '../../core/trust/request/request-rules.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import type { Detailed } from '../call.ts';
 import type { CloneAuthority } from './authority.ts';
-import type { CloneService, Signer, StatementResult } from './clone-service.ts';
+import type { CloneService, Signer } from './clone-service.ts';
 import type { SignedStatement } from './sign-request.ts';
 
 const DEFAULT_LIFETIME_MS = 7 * 24 * 3_600_000;
@@ -114,52 +112,43 @@ function listSignerWarnings(rules: RequestRules, principal: string | null): read
   );
 }
 
-export interface NewRequestResult
-  extends Pick<StatementResult, 'principal' | 'lacks'>,
-    Pick<RequestEvaluation, 'missing' | 'mayStillSign'> {
-  readonly id: string;
-  readonly path: string;
-  readonly sha256: string;
-  readonly commit: string;
-  readonly counts: boolean;
+/** Whether the principal's own approval meets every rule. */
+export const canApproveAlone = ({ matching }: RequestRules, principal: string | null): boolean =>
+  principal !== null &&
+  matching.every(
+    ({ rule }) => rule.threshold === 1 && rule.requesterMayApprove === true && rule.approvers?.includes(principal),
+  );
+
+export interface SignedRequest extends SignedStatement {
+  /** Works on the request's commit. */
+  readonly service: CloneService;
 }
 
-/** Commits on the current branch if `branch` is null, and otherwise creates that branch. */
+/** Commits on the service's HEAD if `branch` is null, and otherwise creates that branch. */
 export async function commitRequest(
-  service: CloneService,
+  base: CloneService,
   authority: CloneAuthority,
   { file, bytes }: RequestDraft,
-  { reason, branch }: { readonly reason: string; readonly branch: string | null },
-): Promise<Detailed<NewRequestResult, SignedStatement>> {
+  branch: string | null,
+): Promise<SignedRequest> {
+  const twinTag = base.generateTagName('request', file.id);
   const { request } = file;
   const path = requestPath(file.id);
   const stacks = 'stack' in request ? request.stack : request.stacks.join(', ');
-  const { oid } = await service.signStatement(authority, {
+  const { oid } = await base.signStatement(authority, {
     type: 'request',
     subject: file.sha256,
     policy: authority.policy.sha256,
     expiresMs: file.expiresMs,
     title: `Ask for ${getRequestOperation(request)} of ${stacks}`.slice(0, 200),
-    body: `Reason: ${reason}`,
+    body: `Reason: ${request.reason}`,
+    twinTag,
     files: [{ path, bytes }],
     ...(branch === null ? {} : { branch }),
   });
+  const service = await base.at(oid, [authority.commit]);
   const evaluation = await service.evaluate(authority, file.id);
-  if (evaluation === null) throw new Error(`${path} is not in HEAD`);
-  const statement = { ...(await service.verifyRequestStatement(authority, 'request', oid, evaluation)), tag: null };
-
-  return {
-    result: {
-      id: file.id,
-      path,
-      sha256: file.sha256,
-      commit: oid,
-      principal: statement.principal,
-      counts: statement.lacks === null,
-      lacks: statement.lacks,
-      missing: evaluation.missing,
-      mayStillSign: evaluation.mayStillSign,
-    },
-    details: { statement, evaluation },
-  };
+  if (evaluation === null) throw new Error(`${path} is not in ${oid}`);
+  const verified = await service.verifyRequestStatement(authority, 'request', oid, evaluation);
+  return { service, statement: { ...verified, tag: null, twinTag }, evaluation };
 }

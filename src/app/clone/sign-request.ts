@@ -8,6 +8,7 @@ import type { RequestRules } from '../../core/trust/request/request-rules.ts';
 import type { Detailed } from '../call.ts';
 import type { CloneAuthority } from './authority.ts';
 import type { CloneRequestEvaluation, CloneService, StatementResult } from './clone-service.ts';
+import type { EarlierSignature } from './earlier-signature.ts';
 
 export type RequestAction = 'approve' | 'reject' | 'withdraw' | 'request';
 
@@ -27,12 +28,8 @@ function chooseExpiry(expires: string, nowMs: number, maxLifetimeMs: number): nu
 }
 
 /** Finds the commit that introduced HEAD's version of the request file. */
-async function findRequestCommit(
-  service: CloneService,
-  { commit }: CloneAuthority,
-  id: string,
-  subject: string,
-): Promise<string> {
+async function findRequestCommit(service: CloneService, id: string, subject: string): Promise<string> {
+  const { commit } = await service.requireHead();
   const [lastChange] = await service.clone.listFileCommits(requestPath(id));
   if (lastChange === undefined) return commit;
   const file = await service.clone.file(lastChange, requestPath(id));
@@ -50,6 +47,8 @@ export interface SignRequestInput {
   readonly reason: string | undefined;
   /** By default, the signature expires with the request. */
   readonly expiresMs: number | undefined;
+  /** A tag to use instead of signing again. */
+  readonly earlier?: EarlierSignature | null;
 }
 
 export interface SignRequestResult
@@ -59,6 +58,8 @@ export interface SignRequestResult
   readonly sha256: string;
   readonly commit?: string;
   readonly tag?: string;
+  /** The tags to push. */
+  readonly tags: readonly string[];
   readonly expires: string;
   readonly counts: boolean;
 }
@@ -74,27 +75,35 @@ export async function signCommittedRequest(
   authority: CloneAuthority,
   input: SignRequestInput,
 ): Promise<Detailed<SignRequestResult, SignedStatement>> {
-  const { action, id, subject, request, rules, asTag, reason } = input;
-  const expiresMs = input.expiresMs ?? chooseExpiry(request.expires, service.nowMs(), rules.maxLifetimeMs);
-  const name = asTag ? `windlass/${action}/${id}/${service.generateSuffix()}` : null;
-  const { oid } = await service.signStatement(authority, {
-    type: action,
-    subject,
-    policy: authority.policy.sha256,
-    expiresMs,
-    title: formatTitle(action, id),
-    ...(reason === undefined ? {} : { body: `Reason: ${reason}` }),
-    ...(name === null ? {} : { tag: { name, commit: await findRequestCommit(service, authority, id, subject) } }),
-  });
+  const { action, id, subject, request, rules, reason, earlier } = input;
+  const expiresMs =
+    earlier?.expiresMs ?? input.expiresMs ?? chooseExpiry(request.expires, service.nowMs(), rules.maxLifetimeMs);
+  const name = earlier?.tag ?? service.generateTagName(action, id);
+  const asTag = input.asTag || Boolean(earlier);
+  const { oid } =
+    earlier ??
+    (await service.signStatement(authority, {
+      type: action,
+      subject,
+      policy: authority.policy.sha256,
+      expiresMs,
+      title: formatTitle(action, id),
+      ...(reason === undefined ? {} : { body: `Reason: ${reason}` }),
+      ...(asTag ? { tag: { name, commit: await findRequestCommit(service, id, subject) } } : { twinTag: name }),
+    }));
   const after = await service.evaluate(authority, id);
   if (after === null) throw new Error(`${requestPath(id)} is not in HEAD`);
-  const statement = { ...(await service.verifyRequestStatement(authority, action, oid, after)), tag: name };
+  const statement = {
+    ...(await service.verifyRequestStatement(authority, action, oid, after)),
+    ...(asTag ? { tag: name } : { tag: null, twinTag: name }),
+  };
 
   return {
     result: {
       id,
       sha256: subject,
-      [name === null ? 'commit' : 'tag']: name ?? oid,
+      ...(asTag ? { tag: name } : { commit: oid }),
+      tags: [name],
       oid,
       principal: statement.principal,
       expires: formatInstant(expiresMs),

@@ -2,28 +2,18 @@
 
 import { AUTHORISATION_CODES } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
-import { requestPath } from '../../core/trust/request/request-file.ts';
 import type { RequestRules } from '../../core/trust/request/request-rules.ts';
-import type { CloneRequestEvaluation, CloneService, Signer } from './clone-service.ts';
+import type { CloneRequestEvaluation, Signer } from './clone-service.ts';
 import type { RequestAction } from './sign-request.ts';
 
-export async function listWarnings(
-  service: CloneService,
-  input: {
-    readonly action: RequestAction;
-    readonly id: string;
-    readonly signer: Signer;
-    readonly rules: RequestRules;
-    readonly before: CloneRequestEvaluation;
-  },
-): Promise<readonly string[]> {
-  const { action, id, signer, rules, before } = input;
-  const draft = await service.clone.readWorktreeFile(requestPath(id));
-  const isEdited = draft === null || Buffer.compare(draft, before.bytes) !== 0;
+export function listWarnings(input: {
+  readonly action: RequestAction;
+  readonly signer: Signer;
+  readonly rules: RequestRules;
+  readonly before: CloneRequestEvaluation;
+}): readonly string[] {
+  const { action, signer, rules, before } = input;
   return [
-    ...(isEdited
-      ? ['the file in the work tree differs from HEAD; you are signing the committed version shown above']
-      : []),
     ...(before.isFinal ? [] : before.doubts),
     ...(before.state === 'refused' ? [`${before.reason}: ${AUTHORISATION_CODES[before.reason].help}`] : []),
     ...listSignerWarnings(action, signer, rules, before),

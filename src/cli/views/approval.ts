@@ -96,7 +96,8 @@ export function formatApprovals(evaluation: RequestEvaluation): readonly string[
 /** Reports whether a newly signed statement counts and, if not, how to fix or undo it. */
 export function formatStatementResult(
   io: Painter,
-  { oid, tag, principal, lacks, again: note }: StatementResult,
+  { oid, tag, twinTag, principal, lacks, again: note }: StatementResult,
+  isCheckedOut = true,
 ): readonly string[] {
   const label = tag === null ? `commit ${oid.slice(0, 12)}` : `tag ${tag}`;
   if (lacks === null && note !== undefined) return [`${label} is signed by ${principal}: ${note}`];
@@ -112,10 +113,15 @@ export function formatStatementResult(
       formatDetailRow('', `if the request is signed later, approve it again. ${lacks.help}`),
     ];
   }
+  const tagName = tag ?? twinTag;
+  const undo = [
+    ...(tag === null && isCheckedOut ? ['git reset --keep HEAD~1'] : []),
+    ...(tagName === undefined ? [] : [`git tag -d ${tagName}`]),
+  ];
   return [
     `${io.paint('red', `${label} will not count`)}: ${lacks.reason}${lacks.detail === '' ? '' : ` (${lacks.detail})`}`,
     formatDetailRow('help', lacks.help),
-    formatDetailRow('undo', tag === null ? 'git reset --keep HEAD~1' : `git tag -d ${tag}`),
+    formatDetailRow('undo', undo.join(' && ')),
   ];
 }
 

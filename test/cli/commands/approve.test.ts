@@ -125,7 +125,7 @@ describe('windlass approve', () => {
     const head = people.git('rev-parse', 'HEAD');
     const { code, json } = await approve('bert', '--tag');
     expect([code, json['counts']]).toEqual([0, true]);
-    expect(json['tag']).toMatch(/^windlass\/approve\/purge-shop\/[0-9a-f]{4}$/);
+    expect(json['tag']).toMatch(/^windlass\/approve\/purge-shop\/[0-9a-f]{12}$/);
     expect(people.git('rev-parse', `${json['tag']}^{commit}`)).toBe(requestCommit);
     expect(people.git('cat-file', '-t', String(json['tag']))).toBe('tag');
     expect(people.tryGit('verify-tag', String(json['tag']))).toBe(0);
@@ -138,6 +138,8 @@ describe('windlass approve', () => {
     people.git('checkout', '-q', '-b', 'squashed', main);
     people.git('merge', '-q', '--squash', 'main');
     people.git('commit', '-q', '-m', 'Ask for purge (#1)');
+    // The released version made no tags.
+    people.git('tag', '-d', ...people.git('tag').split('\n'));
     const lost = await approve('cleo', '--tag');
     expect([lost.code, lost.err.includes('request-unsigned')]).toEqual([5, true]);
     people.git('tag', '-d', String(lost.json['tag']));

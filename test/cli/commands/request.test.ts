@@ -55,7 +55,7 @@ describe('windlass request', () => {
     expect([code, json['counts'], json['principal']]).toEqual([0, true, 'anna']);
     expect(json).toMatchObject({ missing: 2, mayStillSign: ['bert', 'cleo'] });
     // The requester is not listed among the remaining approvers.
-    expect(err).toMatch(/ missing +2 of bert, cleo\n[\s\S]*then +windlass approve \S+, by 2 of bert, cleo\n/);
+    expect(err).toMatch(/ missing +2 of bert, cleo\n[\s\S]*then +windlass approve \S+ --push, by 2 of bert, cleo\n/);
     expect(people.tryGit('verify-commit', 'HEAD')).toBe(0);
     expect(people.git('show', '--name-only', '--format=', 'HEAD')).toBe(json['path']);
     expect(people.git('status', '--porcelain')).toBe('');
@@ -185,7 +185,7 @@ describe('windlass request', () => {
     expect(people.git('rev-parse', 'main')).toBe(main);
     expect(people.git('status', '--porcelain')).toBe('');
     expect(err).toMatch(/git push -u origin ask\/purge-shop/);
-    expect(err).toMatch(/pull request into main.*fast-forward/);
+    expect(err).toMatch(/pull request into main/);
     expect((await people.runAs('anna', ...purge('--branch', 'main'))).err).toMatch(/--branch main already exists/);
     expect((await people.runAs('anna', ...purge('--branch', '-x..y'))).code).toBe(3);
   });

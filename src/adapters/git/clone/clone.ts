@@ -16,7 +16,9 @@ import type {
 import type { CloneRemote } from '../../../ports/clone-remote.ts';
 import type { StatusReader } from '../../../ports/status-ref.ts';
 import { type Run, run } from '../../process/run.ts';
+import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
+import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
 import { openRemote } from './remote.ts';
 import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
@@ -184,28 +186,14 @@ class GitClone implements Clone {
 
   async history(commit: string, folder: string): Promise<readonly FileChange[]> {
     const { stdout } = await this.#git.run([
-      'log',
-      '--format=%H',
+      ...FOLDER_HISTORY_ARGUMENTS,
       `--max-count=${MAX_STATEMENTS}`,
-      '--raw',
-      '--no-abbrev',
-      '--no-renames',
-      '--full-history',
-      '-m',
       '--end-of-options',
       commit,
       '--',
       toLiteralPathspec(folder),
     ]);
-    const changes: FileChange[] = [];
-    let currentCommit = '';
-    for (const line of stdout.split('\n')) {
-      if (/^[0-9a-f]{40}$/.test(line)) currentCommit = line;
-      const [, mode = '', oid = '', path] = /^:\d{6} (\d{6}) [0-9a-f]{40} ([0-9a-f]{40}) [A-Z]\t(.+)$/.exec(line) ?? [];
-      if (path !== undefined)
-        changes.push({ commit: currentCommit, path, oid: REGULAR_FILE_MODE.test(mode) ? oid : null });
-    }
-    return changes;
+    return parseFolderHistory(stdout.split('\n'));
   }
 
   async bases(branches: readonly string[]): Promise<readonly CloneBase[]> {
@@ -259,17 +247,16 @@ class GitClone implements Clone {
       ]),
       this.#git.run([
         'for-each-ref',
-        '--format=%(objecttype) %(objectname)',
+        TAG_LISTING_FORMAT,
         `--count=${MAX_STATEMENTS}`,
         '--sort=-creatordate',
         'refs/tags/windlass/',
       ]),
     ]);
-    const oids = [
-      ...tags.stdout.split('\n').flatMap((line) => (line.startsWith('tag ') ? [line.slice(4)] : [])),
-      ...commits.stdout.split('\n').filter((line) => line !== ''),
-    ];
-    return (await this.#readObjects(await this.#dropOversized([...new Set(oids)]))).filter(isCommitOrTag);
+    const listedTags = new Map(parseTagListing(tags.stdout.split('\n')).map((tag) => [tag.oid, tag]));
+    const oids = [...listedTags.keys(), ...commits.stdout.split('\n').filter((line) => line !== '')];
+    const objects = await this.#readObjects(await this.#dropOversized(oids));
+    return objects.filter(isCommitOrTag).map((object) => ({ ...object, ...listedTags.get(object.oid) }));
   }
 
   /** Drops oversized objects, so that one of them cannot make the whole batch fail. */

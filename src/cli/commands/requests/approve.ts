@@ -1,9 +1,9 @@
-// `windlass approve|reject|withdraw` and `request sign`: sign a statement about the request as committed in HEAD.
+// `windlass approve|reject|withdraw` and `request sign`: sign a statement about a request, and publish it.
 
-import type { CloneAuthority } from '../../../app/clone/authority.ts';
-import type { CloneService } from '../../../app/clone/clone-service.ts';
+import { findEarlierSignature } from '../../../app/clone/earlier-signature.ts';
 import { formatTitle, type RequestAction, signCommittedRequest } from '../../../app/clone/sign-request.ts';
 import { listWarnings } from '../../../app/clone/signing-warnings.ts';
+import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
 import { decodeUtf8, hashFileBytes } from '../../../core/trust/policy/policy-file.ts';
 import type { RequestEvaluation } from '../../../core/trust/request/request-evaluation.ts';
@@ -13,6 +13,7 @@ import { UsageError } from '../../../core/usage-error.ts';
 import type { Command, CommandContext } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { formatPublication, openPushRemote, publish, publishFlags } from '../../publish.ts';
 import {
   formatSigner,
   instantFlag,
@@ -29,6 +30,8 @@ import {
   formatStatementResult,
   quoteFileText,
 } from '../../views/approval.ts';
+import { describePublishedRequest } from '../../views/request-facts.ts';
+import { locateInHead, locateOnRemote } from './locate-request.ts';
 
 const defineSigningCommand = (
   action: RequestAction,
@@ -38,14 +41,16 @@ const defineSigningCommand = (
 ): Command => ({
   path,
   summary,
-  details: `${details} Creates an empty signed commit, or a signed tag, in your clone.`,
+  details: `${details} With --push, finds the request in any branch or pull request and publishes a signed tag; your checkout stays as it is. Without it, creates an empty signed commit and a signed tag in your clone.`,
   usage: 'ID',
-  example: `windlass ${path.join(' ')} purge-shop-20261201-4f2a`,
+  example: `windlass ${path.join(' ')} purge-shop-20261201-4f2a --push`,
   arity: [1, 1],
   flags: {
+    ...publishFlags,
+    sha256: { type: 'string', value: 'HEX', help: 'sign only the request file whose SHA-256 starts with these digits' },
     tag: {
       type: 'boolean',
-      help: "sign with a tag on the request's commit; use it when a merge dropped the signature",
+      help: 'create only the tag, and no commit',
     },
     expires: {
       type: 'string',
@@ -83,7 +88,7 @@ export const signRequest = defineSigningCommand(
   'request',
   ['request', 'sign'],
   'sign an already committed request again',
-  "Use it when a squash or rebase dropped the requester's signature.",
+  'Use it for a request that was committed manually, or whose signature no longer counts.',
 );
 
 async function signStatement(context: CommandContext, action: RequestAction): Promise<number> {
@@ -91,12 +96,13 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const id = context.args[0] ?? '';
   if (parseRequestPath(requestPath(id)) === null)
     throw new UsageError(`${id} is not a valid request ID; \`windlass requests\` lists them`);
-  const asTag = flags['tag'] === true;
-  const service = await openCloneService(context);
-  const authority = await service.readAuthority();
-  if (!asTag) requireBranch(authority, 'pass --tag');
-  const before = await service.evaluate(authority, id);
-  if (before === null) throw new UsageError(await describeMissingRequest(service, authority, id));
+  const local = await openCloneService(context);
+  const remote = await openPushRemote(local, flags);
+  const asTag = flags['tag'] === true || remote !== null;
+  const located =
+    remote === null ? await locateInHead(context, local, id) : await locateOnRemote(context, local, remote, id);
+  const { service, authority, evaluation: before } = located;
+  const branch = asTag ? null : requireBranch(authority, 'pass --tag or --push').replace('refs/heads/', '');
   if (before.request === null)
     throw Object.assign(new Error('the request is not valid'), { diagnostics: before.diagnostics });
   const signer = await requireSigner(service, authority);
@@ -104,23 +110,31 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
   const rules = findRequestRules(request, authority.policy, authority.anchor.maxLifetimeMs);
   const subject = hashFileBytes(before.bytes);
   const reason = singleLineFlag(flags, 'reason');
+  const earlier =
+    remote && (await findEarlierSignature(service, authority, before, { type: action, principal: signer.principal }));
+  const reading = await readPublishedStatus(service.clone, Date.now(), authority.commit);
+  const published = describePublishedRequest(reading, { id, subject, request }, service.nowMs());
+  const warnings = [
+    ...located.warnings,
+    ...published.warnings,
+    ...(earlier ? [] : listWarnings({ action, signer, rules, before })),
+  ];
 
   io.log(
     [
-      `${requestPath(id)} at HEAD (${authority.commit.slice(0, 12)})`,
+      `${requestPath(id)} ${located.place}`,
       quoteFileText(decodeUtf8(before.bytes) ?? ''),
       formatDetailRow('sha256', subject),
       formatDetailRow('fleet', authority.hint.fleet),
       formatDetailRow('env', authority.hint.environment),
+      ...published.facts,
       'what would be lost:',
-      ...describeDataLoss(request).map((line) => `  ${line}`),
+      ...[...describeDataLoss(request), ...published.losses].map((line) => `  ${line}`),
       'approval rules:',
       ...formatApprovalRules(authority, rules),
       ...formatApprovals(before),
       formatDetailRow('you', formatSigner(signer)),
-      ...(await listWarnings(service, { action, id, signer, rules, before })).map(
-        (line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`,
-      ),
+      ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
     ].join('\n'),
   );
   // A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed.
@@ -136,6 +150,7 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
       io.json({ id, refused: before.reason, detail: before.detail, help: AUTHORISATION_CODES[before.reason].help });
     return EXIT.refused;
   }
+  if (earlier) io.log('you have already signed this, so it is only pushed');
   await requireConfirmation(context, `${formatTitle(action, id)}?`);
 
   const expiresMs = instantFlag(flags, 'expires', service.nowMs());
@@ -148,22 +163,38 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     asTag,
     reason,
     expiresMs,
+    earlier,
   });
   const { statement, evaluation: after } = details;
-  if (json) io.json(result);
+  const { lacks, principal } = statement;
+  const isCancellation = action === 'reject' || action === 'withdraw';
+  // A cancellation never expires, so it also stops a request that is refused now and signed properly later.
+  const mayCount =
+    lacks === null ||
+    lacks.untilMs !== undefined ||
+    (isCancellation && after.state === 'refused' && principal !== null && rules.approvers.includes(principal));
+  const publication = await publish(mayCount ? remote : null, {
+    tags: result.tags,
+    ...(branch === null ? {} : { branch: { name: branch, commit: statement.oid } }),
+  });
+  if (json) io.json({ ...result, published: publication.state === 'published' });
   else io.print(statement.tag ?? statement.oid);
+  const command = `windlass ${action === 'request' ? 'request sign' : action} ${id} --push`;
+  const next =
+    remote === null ? `${command}, or: ${publication.command}` : 'run the same command again; it will not sign twice';
   io.log(
     [
       ...formatStatementResult(io.stderrPainter, statement),
-      ...(statement.lacks === null ? formatState(after) : []),
-      ...(statement.lacks === null || statement.lacks.untilMs !== undefined ? [formatNextStep(statement.tag)] : []),
+      ...(lacks === null ? formatState(after) : []),
+      ...(mayCount ? formatPublication(io.stderrPainter, publication, next) : ['not published']),
+      ...(isCancellation && mayCount && publication.state !== 'published'
+        ? [formatDetailRow('warning', 'the request can still run until this is published')]
+        : []),
     ].join('\n'),
   );
-  return statement.lacks === null ? EXIT.done : EXIT.refused;
+  if (publication.state === 'failed') return EXIT.failed;
+  return lacks === null ? EXIT.done : EXIT.refused;
 }
-
-const formatNextStep = (tag: string | null): string =>
-  formatDetailRow('next', tag === null ? 'git push' : `git push origin refs/tags/${tag}`);
 
 function formatState(evaluation: RequestEvaluation): readonly string[] {
   const { state, missing, mayStillSign } = evaluation;
@@ -172,24 +203,4 @@ function formatState(evaluation: RequestEvaluation): readonly string[] {
   return [
     formatDetailRow('state', `${state}, according to this clone: ${AUTHORISATION_CODES[evaluation.reason].help}`),
   ];
-}
-
-async function describeMissingRequest(
-  service: CloneService,
-  { commit, branch }: CloneAuthority,
-  id: string,
-): Promise<string> {
-  const path = requestPath(id);
-  const isDraft = (await service.clone.readWorktreeFile(path)) !== null;
-  const knownIds = (await service.clone.files(commit, 'requests')).flatMap((file) => parseRequestPath(file.path) ?? []);
-  return [
-    `${path} not found in HEAD${branch === null ? '' : ` of ${branch.replace('refs/heads/', '')}`}`,
-    formatDetailRow('known', knownIds.join(', ') || 'no requests'),
-    formatDetailRow(
-      'help',
-      isDraft
-        ? 'the file is in the work tree only; commit it before signing'
-        : "git fetch, then git switch to the request's branch",
-    ),
-  ].join('\n');
 }

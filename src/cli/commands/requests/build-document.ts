@@ -3,7 +3,7 @@
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Flags, listFlag, textFlag } from '../../command.ts';
 
-type RequestDocument = Readonly<Record<string, unknown>>;
+export type RequestDocument = Readonly<Record<string, unknown>>;
 
 const buildHeader = (kind: string): RequestDocument => ({ apiVersion: 'windlass/v1', kind });
 
@@ -100,7 +100,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     ...buildHeader('Restore'),
     stack,
     target: textFlag(flags, 'target'),
-    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    archive: textFlag(flags, 'archive'),
     ...readOverrides(flags),
     ...Object.fromEntries(readRestoreOptions(flags)),
   });
@@ -110,7 +110,7 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
   return omitUndefined({
     ...buildHeader('Recover'),
     stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
-    archive: requireFlag(flags, 'archive', 'HEX64, the full ID from `windlass backups list -o json`'),
+    archive: textFlag(flags, 'archive'),
     rename: readMap(flags, 'rename', (text) => text),
     ports: readPortsByStack(flags),
     skipIntegration: readSkippedPlugs(flags),

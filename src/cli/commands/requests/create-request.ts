@@ -1,139 +1,181 @@
-// Creates a request: builds its file, shows what would be lost and who must approve, and makes a signed commit.
+// Creates a request: pins its archive, has the requester review it, signs it and publishes it.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
 import type { CloneService } from '../../../app/clone/clone-service.ts';
-import type { DeclaredVolumes } from '../../../app/clone/declared-volumes.ts';
-import { buildRequestFile, commitRequest, listWarnings } from '../../../app/clone/new-request.ts';
-import { getRequestOperation, type Purge } from '../../../core/spec/kinds/request.ts';
-import { AUTHORISATION_CODES } from '../../../core/trust/authorisation-codes.ts';
-import { decodeUtf8 } from '../../../core/trust/policy/policy-file.ts';
+import { findEarlierSignature } from '../../../app/clone/earlier-signature.ts';
+import {
+  buildRequestFile,
+  canApproveAlone,
+  commitRequest,
+  type RequestDraft,
+  type SignedRequest,
+} from '../../../app/clone/new-request.ts';
+import {
+  chooseDestination,
+  type Destination,
+  findPendingRequest,
+  markPending,
+} from '../../../app/clone/publish-request.ts';
+import { fetchFleet, type RemoteFleet } from '../../../app/clone/remote-fleet.ts';
+import { signCommittedRequest } from '../../../app/clone/sign-request.ts';
+import { getRequestOperation } from '../../../core/spec/kinds/request.ts';
 import { requestPath } from '../../../core/trust/request/request-file.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type CommandContext, type Flags, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
-import {
-  formatSigner,
-  instantFlag,
-  openCloneService,
-  requireBranch,
-  requireSigner,
-  singleLineFlag,
-} from '../../signing.ts';
-import {
-  describeDataLoss,
-  formatApprovalRules,
-  formatApprovals,
-  formatDetailRow,
-  formatStatementResult,
-  quoteFileText,
-} from '../../views/approval.ts';
+import { formatPublication, openPushRemote, publish, requireRemote } from '../../publish.ts';
+import { instantFlag, openCloneService, requireBranch, requireSigner, singleLineFlag } from '../../signing.ts';
+import { formatApprovals, formatDetailRow, formatStatementResult } from '../../views/approval.ts';
+import type { RequestDocument } from './build-document.ts';
+import { pinArchive } from './pin-archive.ts';
+import { pushRequest } from './push-request.ts';
+import { reviewRequest } from './review-request.ts';
 
-type DocumentBuilder = (args: readonly string[], flags: Flags) => Readonly<Record<string, unknown>>;
+type DocumentBuilder = (args: readonly string[], flags: Flags) => RequestDocument;
 
 export async function createRequest(context: CommandContext, buildDocument: DocumentBuilder): Promise<number> {
-  const { io, json, args, flags } = context;
+  const { io, args, flags } = context;
+  const isPullRequest = flags['pr'] === true;
   const reason = singleLineFlag(flags, 'reason');
-  if (reason === undefined)
+  if (reason === undefined && !isPullRequest && flags['push'] !== true)
     throw new UsageError('--reason is missing; approvers need to know why you are making this request');
-  const document = buildDocument(args, flags);
-  const service = await openCloneService(context);
-  const authority = await service.readAuthority();
-  const branch = await chooseBranch(service, authority, flags);
+  if (flags['approve'] && flags['no-approve']) throw new UsageError('pass only one of --approve and --no-approve');
+  const given = buildDocument(args, flags);
+  const local = await openCloneService(context);
+  const remote = isPullRequest ? await requireRemote(local, flags) : await openPushRemote(local, flags);
+  const fleet = remote && (await fetchFleet(local, remote));
+  const service = fleet?.service ?? local;
+  const authority = fleet?.authority ?? (await local.readAuthority());
+  const localBranch = fleet === null ? await chooseLocalBranch(local, authority, flags) : null;
   const signer = await requireSigner(service, authority);
-  const draft = await buildRequestFile(
-    service,
-    authority,
-    { ...document, reason },
-    {
-      id: textFlag(flags, 'id'),
-      notBefore: instantFlag(flags, 'not-before', service.nowMs()),
-      expiresMs: instantFlag(flags, 'expires', service.nowMs()),
-    },
-  );
-  const { file, bytes, rules } = draft;
-  const path = requestPath(file.id);
+  const options = {
+    id: textFlag(flags, 'id'),
+    notBefore: instantFlag(flags, 'not-before', service.nowMs()),
+    expiresMs: instantFlag(flags, 'expires', service.nowMs()),
+  };
 
-  const { request } = file;
-  const declared = request.kind === 'Purge' ? await service.readDeclaredVolumes(authority.commit, request.stack) : null;
-  const warnings = listWarnings(rules, signer, file.expiresMs - service.nowMs());
-  io.log(
-    [
-      `${path}  sha256:${file.sha256}`,
-      quoteFileText(decodeUtf8(bytes) ?? ''),
-      'what would be lost:',
-      ...describeDataLoss(request).map((line) => `  ${line}`),
-      ...(request.kind === 'Purge' ? describeVolumes(request, declared).map((line) => `  ${line}`) : []),
-      'approval rules:',
-      ...formatApprovalRules(authority, rules),
-      formatDetailRow('you', formatSigner(signer)),
-      ...warnings.map((line) => `${io.stderrPainter.paint('yellow', 'warning')}: ${line}`),
-    ].join('\n'),
-  );
-  if (rules.unmatchedStacks.length > 0) return reportRefusal(context, 'rule-absent', rules.unmatchedStacks.join(', '));
-  if (file.expiresMs - service.nowMs() > rules.maxLifetimeMs)
-    return reportRefusal(context, 'lifetime-too-long', `at most ${rules.maxLifetimeMs / 3_600_000} h`);
-  await requireConfirmation(context, `Request this ${getRequestOperation(request)}?`);
+  const { document, facts, warnings } = await pinArchive(context, service, authority.commit, given);
+  const pending =
+    fleet &&
+    (await findPendingRequest(fleet, reason === undefined ? document : { ...document, reason }, {
+      ...options,
+      principal: signer.principal,
+      skipsMerged: isPullRequest,
+    }));
+  const draft =
+    pending?.draft ??
+    (await buildRequestFile(
+      service,
+      authority,
+      { ...document, reason: reason ?? (await askReason(context)) },
+      options,
+    ));
+  const { id, request } = draft.file;
+  const newBranch = textFlag(flags, 'branch') ?? (isPullRequest ? `request/${id}` : undefined);
+  const destination = fleet && (await chooseDestination(local, fleet, { id, bytes: draft.bytes, newBranch }));
+  const approves =
+    flags['approve'] === true ||
+    (fleet !== null && !flags['no-approve'] && canApproveAlone(draft.rules, signer.principal));
 
-  const { result, details } = await commitRequest(service, authority, draft, { reason, branch });
-  const { statement, evaluation } = details;
-  if (json) io.json(result);
-  else io.print(file.id);
-  io.log(
-    [
-      ...formatStatementResult(io.stderrPainter, statement),
-      ...(statement.lacks === null ? formatApprovals(evaluation) : []),
-    ].join('\n'),
-  );
-  if (statement.lacks !== null) return EXIT.refused;
-  const { missing, mayStillSign } = evaluation;
-  const sourceBranch = branch ?? (authority.branch ?? '').replace('refs/heads/', '');
-  const targetBranch = authority.hint.ref.replace('refs/heads/', '');
-  io.log(
-    [
-      formatDetailRow('next', `git push -u origin ${sourceBranch}`),
-      ...(sourceBranch === targetBranch
-        ? []
-        : [
-            formatDetailRow(
-              '',
-              `then open a pull request into ${targetBranch}; use a merge commit or fast-forward, because a squash loses the signatures`,
-            ),
-          ]),
-      ...(missing === 0
-        ? []
-        : [formatDetailRow('then', `windlass approve ${file.id}, by ${missing} of ${mayStillSign.join(', ')}`)]),
-    ].join('\n'),
-  );
-  return EXIT.done;
+  if (!(await reviewRequest(context, service, authority, { draft, signer, facts, warnings }))) return EXIT.refused;
+  if (pending) io.log(`resuming ${id}, which an earlier run signed`);
+  if (approves && canApproveAlone(draft.rules, signer.principal))
+    io.log(
+      `your own approval is signed too, and no other is needed once the request is on ${getBranchName(authority)}`,
+    );
+  await requireConfirmation(context, `Request${approves ? ' and approve' : ''} this ${getRequestOperation(request)}?`);
+
+  const base = destination === null ? local : await local.at(destination.parent);
+  const signed = pending?.signed ?? (await commitRequest(base, authority, draft, localBranch));
+  if (fleet !== null && signed.statement.lacks === null) await markPending(local, id, signed.statement.oid);
+  io.log(formatStatementResult(io.stderrPainter, signed.statement, fleet === null).join('\n'));
+  const approval =
+    approves && signed.statement.lacks === null ? await approveOwnRequest(context, authority, draft, signed) : null;
+  const target = fleet && destination ? { fleet, destination } : (localBranch ?? authority.branch ?? '');
+  return publishRequest(context, { local, authority, draft, signed, approval, target });
 }
 
-/**
- * Describes the volumes that a purge selects, based on the Compose file. Only the controller sees the engine's volumes,
- * and it keeps the request pending if a name does not exist there.
- */
-function describeVolumes({ stack, volumes }: Purge, declared: DeclaredVolumes | null): readonly string[] {
-  const { names, isInHead } = declared ?? { names: new Map<string, string>(), isInHead: true };
-  const requested = volumes === 'all' ? [...names.keys()] : volumes;
-  const engineNames = new Set(names.values());
-  const mappings = requested.flatMap((name) =>
-    names.has(name) ? [`${name} is ${names.get(name)} on the engine`] : [],
-  );
-  const undeclared = declared === null ? [] : requested.filter((name) => !names.has(name) && !engineNames.has(name));
-  return [
-    ...(mappings.length === 0 ? [] : [`${mappings.join(', ')}; older and restored generations are deleted too.`]),
-    ...undeclared.map(
-      (name) =>
-        `The Compose file of ${stack} declares no volume ${name}. If the engine has none either, the request stays pending.`,
-    ),
-    ...(isInHead
-      ? [`Remove the stack ${stack} from the fleet first: the request stays pending while a container uses a volume.`]
-      : []),
-  ];
+interface CreatedRequest {
+  readonly local: CloneService;
+  readonly authority: CloneAuthority;
+  readonly draft: RequestDraft;
+  readonly signed: SignedRequest;
+  readonly approval: Awaited<ReturnType<typeof signCommittedRequest>> | null;
+  /** Where to push the request, or the local branch that has it. */
+  readonly target: { readonly fleet: RemoteFleet; readonly destination: Destination } | string;
+}
+
+async function publishRequest(
+  context: CommandContext,
+  { local, authority, draft, signed, approval, target }: CreatedRequest,
+): Promise<number> {
+  const { io, json } = context;
+  const { id, sha256 } = draft.file;
+  const { oid: commit, twinTag, principal, lacks } = signed.statement;
+  const evaluation = approval?.details.evaluation ?? signed.evaluation;
+  const { missing, mayStillSign } = evaluation;
+  const tags = [...(twinTag === undefined ? [] : [twinTag]), ...(approval?.result.counts ? approval.result.tags : [])];
+  const pushed =
+    lacks === null && typeof target !== 'string'
+      ? await pushRequest(context, local, target.fleet, { draft, commit, tags, destination: target.destination })
+      : null;
+  const result = { id, path: requestPath(id), sha256, commit, principal, counts: lacks === null, lacks };
+  if (json) io.json({ ...result, missing, mayStillSign, tags, published: false, ...pushed?.result });
+  else io.print(id);
+  if (lacks !== null) {
+    io.log('not published');
+    return EXIT.refused;
+  }
+  const lines = [...formatApprovals(evaluation), ...(pushed?.lines ?? [])];
+  if (typeof target === 'string') {
+    const name = target.replace('refs/heads/', '');
+    lines.push(...formatPublication(io.stderrPainter, await publish(null, { tags, branch: { name, commit } })));
+    if (name !== getBranchName(authority))
+      lines.push(formatDetailRow('', `then open a pull request into ${getBranchName(authority)}`));
+  }
+  if (missing > 0)
+    lines.push(formatDetailRow('then', `windlass approve ${id} --push, by ${missing} of ${mayStillSign.join(', ')}`));
+  io.log(lines.join('\n'));
+  if (pushed?.hasFailed) return EXIT.failed;
+  return approval?.result.counts === false ? EXIT.refused : EXIT.done;
+}
+
+async function approveOwnRequest(
+  { io }: CommandContext,
+  authority: CloneAuthority,
+  { file, rules }: RequestDraft,
+  { service, statement: { principal }, evaluation }: SignedRequest,
+): Promise<CreatedRequest['approval']> {
+  const approval = await signCommittedRequest(service, authority, {
+    action: 'approve',
+    id: file.id,
+    subject: file.sha256,
+    request: file.request,
+    rules,
+    asTag: true,
+    reason: undefined,
+    expiresMs: undefined,
+    earlier: await findEarlierSignature(service, authority, evaluation, { type: 'approve', principal }),
+  });
+  io.log(formatStatementResult(io.stderrPainter, approval.details.statement).join('\n'));
+  return approval;
+}
+
+const getBranchName = ({ hint }: CloneAuthority): string => hint.ref.replace('refs/heads/', '');
+
+async function askReason({ io, flags, stop }: CommandContext): Promise<string> {
+  const answer = io.interactive && !flags['yes'] ? await io.ask('Reason (optional): ', stop) : '';
+  if (answer === null) throw new (await import('../../../engine/pipeline.ts')).DeclinedError();
+  return singleLineFlag({ reason: answer || undefined }, 'reason') ?? 'no reason given';
 }
 
 /** Returns the branch to create, or null to commit on the current branch. */
-async function chooseBranch(service: CloneService, authority: CloneAuthority, flags: Flags): Promise<string | null> {
+async function chooseLocalBranch(
+  service: CloneService,
+  authority: CloneAuthority,
+  flags: Flags,
+): Promise<string | null> {
   const name = textFlag(flags, 'branch');
   if (name === undefined) {
     requireBranch(authority, 'pass --branch NAME');
@@ -142,15 +184,4 @@ async function chooseBranch(service: CloneService, authority: CloneAuthority, fl
   if (!(await service.clone.canBranch(name)))
     throw new UsageError(`--branch ${name} already exists or is not a valid branch name`);
   return name;
-}
-
-function reportRefusal(
-  { io, json }: CommandContext,
-  reason: 'rule-absent' | 'lifetime-too-long',
-  detail: string,
-): number {
-  const { help } = AUTHORISATION_CODES[reason];
-  if (json) io.json({ refused: reason, detail, help });
-  io.log([`${io.stderrPainter.paint('red', `error[${reason}]`)}: ${detail}`, formatDetailRow('help', help)].join('\n'));
-  return EXIT.refused;
 }

@@ -1,5 +1,6 @@
 // `windlass request purge|restore|recover|clone|move`: the commands that create requests, and their flags.
 import type { Command, Flag } from '../../command.ts';
+import { publishFlags } from '../../publish.ts';
 import {
   buildCloneDocument,
   buildMoveDocument,
@@ -10,7 +11,20 @@ import {
 import { createRequest } from './create-request.ts';
 
 const commonFlags: Readonly<Record<string, Flag>> = {
-  reason: { type: 'string', value: 'TEXT', help: 'why the operation is needed; shown to every approver' },
+  reason: {
+    type: 'string',
+    value: 'TEXT',
+    help: 'why the operation is needed; shown to every approver; optional with --pr or --push',
+  },
+  pr: { type: 'boolean', help: "push a new branch from the remote's main branch, and open a pull request" },
+  ...publishFlags,
+  push: { type: 'boolean', help: 'push the request without a pull request' },
+  approve: {
+    type: 'boolean',
+    help: 'also sign your own approval; default with --pr or --push if the policy needs no other',
+  },
+  'no-approve': { type: 'boolean', help: 'never sign your own approval' },
+  'allow-unknown': { type: 'boolean', help: 'sign even if the stack or the full archive ID is not found' },
   expires: {
     type: 'string',
     value: 'WHEN',
@@ -28,8 +42,8 @@ const commonFlags: Readonly<Record<string, Flag>> = {
 
 const archive: Flag = {
   type: 'string',
-  value: 'HEX64',
-  help: 'the full archive ID, from `windlass backups list -o json`',
+  value: 'ID|latest',
+  help: 'an ID from `windlass backups list`, or `latest`; default: choose from a list',
 };
 const target: Flag = { type: 'string', value: 'NAME', help: 'restore into this stack instead' };
 const node: Flag = { type: 'string', value: 'NAME', help: 'the destination node' };
@@ -80,7 +94,7 @@ export const purge: Command = {
   path: ['request', 'purge'],
   summary: "request the deletion of a stack's volumes",
   details:
-    'Creates a signed commit in your clone. Once approved, the controller permanently deletes the volumes and their data.',
+    'Creates a signed commit and tag, which --pr or --push publishes. Once approved, the controller permanently deletes the volumes and their data.',
   usage: 'STACK --volumes all|NAME,… --reason TEXT',
   example: 'windlass request purge shop --volumes pgdata,uploads --reason "the shop is closed"',
   arity: [1, 1],
@@ -94,9 +108,10 @@ export const purge: Command = {
 export const restore: Command = {
   path: ['request', 'restore'],
   summary: 'request the restore of a stack from an archive',
-  details: 'Creates a signed commit in your clone. The controller restores the stack once the request is approved.',
-  usage: 'STACK --archive HEX64 --reason TEXT',
-  example: `windlass request restore shop --archive ${'4be1c2d0'.repeat(8)} --reason "undo the broken import"`,
+  details:
+    'Creates a signed commit and tag, which --pr or --push publishes. The controller restores the stack once the request is approved.',
+  usage: 'STACK [--archive ID|latest] [--pr|--push]',
+  example: 'windlass request restore shop --archive latest --reason "undo the broken import" --pr',
   arity: [1, 1],
   flags: { archive, target, ...overrideFlags, ...restoreFlags, ...commonFlags },
   run: (context) => createRequest(context, buildRestoreDocument),
@@ -105,9 +120,10 @@ export const restore: Command = {
 export const recover: Command = {
   path: ['request', 'recover'],
   summary: 'request the recovery of stacks from an archive',
-  details: 'Creates a signed commit in your clone. Accepts a group archive or the archive of a single stack.',
-  usage: '--archive HEX64 --stacks NAME,… --reason TEXT',
-  example: `windlass request recover --archive ${'4be1c2d0'.repeat(8)} --stacks pg,sso --reason "the host burned down"`,
+  details:
+    'Creates a signed commit and tag, which --pr or --push publishes. Accepts a group archive or the archive of a single stack.',
+  usage: '--archive ID|latest --stacks NAME,… --reason TEXT',
+  example: 'windlass request recover --archive 4be1c2d07a31 --stacks pg,sso --reason "the host burned down" --pr',
   arity: [0, 0],
   flags: {
     archive,
@@ -135,7 +151,8 @@ export const recover: Command = {
 export const clone: Command = {
   path: ['request', 'clone'],
   summary: 'request a copy of a stack under another name',
-  details: 'Creates a signed commit in your clone. The controller copies the stack once the request is approved.',
+  details:
+    'Creates a signed commit and tag, which --pr or --push publishes. The controller copies the stack once the request is approved.',
   usage: 'STACK --target NAME --reason TEXT',
   example: 'windlass request clone shop --target shop-test --secrets mint --reason "try the upgrade"',
   arity: [1, 1],
@@ -153,7 +170,8 @@ export const clone: Command = {
 export const move: Command = {
   path: ['request', 'move'],
   summary: 'request moving a stack to another name or node',
-  details: 'Creates a signed commit in your clone. The controller moves the stack once the request is approved.',
+  details:
+    'Creates a signed commit and tag, which --pr or --push publishes. The controller moves the stack once the request is approved.',
   usage: 'STACK --node NAME|--target NAME --reason TEXT',
   example: 'windlass request move shop --node edge-1 --reason "the old host is full"',
   arity: [1, 1],

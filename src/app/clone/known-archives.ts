@@ -1,0 +1,101 @@
+// Resolves and checks the archive that a new request names, using what a controller is known to have.
+
+import type { PublishedArchive } from '../../core/published/document.ts';
+import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
+import { UsageError } from '../../core/usage-error.ts';
+
+export type ReadableArchive = Exclude<PublishedArchive, { kind: 'damaged' }>;
+
+export interface ControllerInventory {
+  /** Where the lists come from, such as `the status document`. */
+  readonly origin: string;
+  readonly stacks: readonly string[];
+  /** Null if the archives could not be listed. */
+  readonly archives: readonly PublishedArchive[] | null;
+  /** Whether the lists are current, whole and about this fleet, so that absence from them proves something. */
+  readonly isComplete: boolean;
+}
+
+export const listArchiveStacks = (archive: ReadableArchive): readonly string[] =>
+  archive.kind === 'archive' ? [archive.stack] : archive.members.map(({ stack }) => stack);
+
+export const listKnownStacks = (inventory: ControllerInventory | null): readonly string[] => [
+  ...new Set([
+    ...(inventory?.stacks ?? []),
+    ...(inventory?.archives ?? []).flatMap((archive) => (archive.kind === 'damaged' ? [] : listArchiveStacks(archive))),
+  ]),
+];
+
+export interface ArchiveNeed {
+  readonly stacks: readonly string[];
+  /** Only a recovery accepts a group archive. */
+  readonly acceptsGroup: boolean;
+}
+
+const fitsNeed = (archive: ReadableArchive, { stacks, acceptsGroup }: ArchiveNeed): boolean =>
+  (acceptsGroup || archive.kind === 'archive') && stacks.every((stack) => listArchiveStacks(archive).includes(stack));
+
+/** Lists the undamaged archives that could serve the request, newest first. Throws UsageError if there are none. */
+export function listCandidates(inventory: ControllerInventory | null, need: ArchiveNeed): readonly ReadableArchive[] {
+  if (!inventory?.archives) throw createUnknownListError();
+  const candidates = inventory.archives
+    .filter((archive) => archive.kind !== 'damaged')
+    .filter((archive) => archive.damagedAtMs === null && fitsNeed(archive, need))
+    .sort((first, second) => second.madeAtMs - first.madeAtMs);
+  if (candidates.length > 0) return candidates;
+  throw new UsageError(
+    `${inventory.origin} lists no usable archive of ${need.stacks.join(', ')}\n  help     see windlass backups list`,
+  );
+}
+
+/** Safety archives are skipped: each holds the data that an earlier restore was meant to replace. */
+export function findLatestArchive(inventory: ControllerInventory | null, need: ArchiveNeed): ReadableArchive {
+  const latest = listCandidates(inventory, need).find(
+    (archive) => archive.kind === 'group' || archive.purpose !== 'safety',
+  );
+  if (latest !== undefined) return latest;
+  throw new UsageError(`${need.stacks.join(', ')} has only safety archives\n  help     name one with --archive ID`);
+}
+
+/** Returns null for a full ID that is not listed, if that proves nothing or `allowsUnknown` is set. */
+export function findArchive(
+  inventory: ControllerInventory | null,
+  prefix: string,
+  need: ArchiveNeed,
+  allowsUnknown: boolean,
+): PublishedArchive | null {
+  if (!/^[0-9a-f]{8,64}$/.test(prefix))
+    throw new UsageError(`--archive takes \`latest\` or 8 to 64 lower-case hex digits, not ${prefix}`);
+  const archives = inventory?.archives ?? [];
+  const [archive, ...others] = archives.filter(({ id }) => id.startsWith(prefix));
+  if (others.length > 0)
+    throw new UsageError(`archive ID ${prefix} matches ${others.length + 1} archives; use more digits`);
+  if (archive === undefined) {
+    const isFull = prefix.length === 64;
+    if (isFull && (allowsUnknown || !inventory?.archives || !inventory.isComplete)) return null;
+    if (!inventory?.archives) throw createUnknownListError();
+    const ids = archives.flatMap((entry) => (entry.kind !== 'damaged' && fitsNeed(entry, need) ? entry.id : []));
+    const closest = findClosestMatch(prefix.slice(0, 12), ids.map(shortenId));
+    throw new UsageError(
+      [
+        `archive ${prefix} not found in ${inventory.origin}${closest === null ? '' : `; did you mean ${closest}?`}`,
+        `  known    ${formatNameList(ids.map(shortenId), 5) || `no archive of ${need.stacks.join(', ')}`}`,
+        '  help     if it is newer than that list or yet to be imported, pass its full ID and --allow-unknown',
+      ].join('\n'),
+    );
+  }
+  if (archive.kind === 'damaged' || fitsNeed(archive, need)) return archive;
+  const member = archive.kind === 'group' && archive.members.find(({ stack }) => stack === need.stacks[0]);
+  throw new UsageError(
+    member && !need.acceptsGroup
+      ? `${shortenId(archive.id)} is a group archive\n  help     use its member ${shortenId(member.archive)}, or windlass request recover`
+      : `archive ${shortenId(archive.id)} holds ${listArchiveStacks(archive).join(', ')}, not ${need.stacks.join(', ')}\n  help     name the archived stack; --target or --rename gives it another name`,
+  );
+}
+
+const shortenId = (id: string): string => id.slice(0, 12);
+
+const createUnknownListError = (): UsageError =>
+  new UsageError(
+    "cannot list the archives: this clone has neither a status document nor the controller's state directory\n  help     pass --archive with the full ID from `windlass backups list -o json` on the controller, or set sources[].status there",
+  );

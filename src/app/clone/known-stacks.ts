@@ -1,0 +1,62 @@
+// Checks that the stacks in a new request exist, as far as the controller's lists and git history can tell.
+
+import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
+import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
+import { UsageError } from '../../core/usage-error.ts';
+import type { Clone } from '../../ports/clone.ts';
+import { type ControllerInventory, listKnownStacks } from './known-archives.ts';
+
+/** The files that can make a folder a stack, or give it another name. */
+const STACK_FILE = /^(?!requests\/|trust\/)(?:(?:.*\/)?([^/]+)\/)?[^/]+\.ya?ml$/;
+const MAX_FILES_READ = 10;
+
+export interface StackCheck {
+  readonly stacks: readonly string[];
+  /** A purge is for a stack that is gone, whose volumes may never have been deployed from git. */
+  readonly mayBeGone: boolean;
+  readonly allowsUnknown: boolean;
+}
+
+/** Throws UsageError for a stack that is known not to exist or looks misspelled, and otherwise returns warnings. */
+export async function checkStacks(
+  clone: Clone,
+  commit: string,
+  inventory: ControllerInventory | null,
+  { stacks, mayBeGone, allowsUnknown }: StackCheck,
+): Promise<readonly string[]> {
+  const listed = listKnownStacks(inventory);
+  // The request's schema reports a name that no stack can have.
+  const unlisted = stacks.filter((stack) => /^[a-z0-9_-]+$/.test(stack) && !listed.includes(stack));
+  if (unlisted.length === 0) return [];
+  const paths = [...new Set((await clone.history(commit, '')).map(({ path }) => path))].filter((path) =>
+    STACK_FILE.test(path),
+  );
+  const getFolder = (path: string): string | undefined => STACK_FILE.exec(path)?.[1];
+  const folders = [...new Set(paths.flatMap((path) => getFolder(path) ?? []))];
+  const warnings: string[] = [];
+  for (const stack of unlisted.filter((name) => !folders.includes(name))) {
+    const closest = findClosestMatch(stack, [...listed, ...folders]);
+    const nearby = paths.filter((path) => [undefined, closest].includes(getFolder(path)));
+    if (await isNamedIn(clone, commit, nearby, stack)) continue;
+    const problem = `stack ${stack} not found in git${inventory === null ? '' : ` or in ${inventory.origin}`}`;
+    if (!allowsUnknown && (closest !== null || (inventory?.isComplete && !mayBeGone)))
+      throw new UsageError(
+        [
+          `${problem}${closest === null ? '' : `; did you mean ${closest}?`}`,
+          `  known    ${formatNameList(listed.length > 0 ? listed : folders) || 'no stacks'}`,
+          '  help     if the name is right, pass --allow-unknown',
+        ].join('\n'),
+      );
+    warnings.push(`${problem}, so this clone cannot confirm that it exists`);
+  }
+  return warnings;
+}
+
+/** A file can name its stack differently from its folder. */
+async function isNamedIn(clone: Clone, commit: string, paths: readonly string[], stack: string): Promise<boolean> {
+  for (const path of paths.slice(0, MAX_FILES_READ)) {
+    const file = await clone.file(commit, path);
+    if (file !== null && (decodeUtf8(file.bytes) ?? '').split(/[^\w-]+/).includes(stack)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,121 @@
+// Reads the fleet as its remote has it, and finds a request there, without touching the checkout.
+
+import { Fault } from '../../core/fault.ts';
+import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
+import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
+import { parseRequestPath, requestPath } from '../../core/trust/request/request-file.ts';
+import type { Clone } from '../../ports/clone.ts';
+import type { CloneRemote, RemoteRef } from '../../ports/clone-remote.ts';
+import type { CloneAuthority } from './authority.ts';
+import type { CloneService } from './clone-service.ts';
+
+/** Anyone who can open a pull request can add versions, and each one costs two git processes. */
+const MAX_VERSIONS = 20;
+
+export interface RemoteFleet {
+  readonly remote: CloneRemote;
+  readonly refs: readonly RemoteRef[];
+  /** The branch that the controller tracks, without `refs/heads/`. */
+  readonly branch: string;
+  /** Works on the tip of that branch. */
+  readonly service: CloneService;
+  /** The anchor and policy at that tip. Those of an unmerged branch are never used. */
+  readonly authority: CloneAuthority;
+}
+
+/** One content of a request file, and the places that have it. */
+export interface RequestVersion {
+  readonly sha256: string;
+  readonly bytes: Uint8Array;
+  /** The commits that have it. The first is the one to sign on. */
+  readonly commits: readonly string[];
+  readonly places: readonly string[];
+  /** False if only tags, pull request refs or the local checkout have it. */
+  readonly isOnBranch: boolean;
+}
+
+export async function fetchFleet(local: CloneService, remote: CloneRemote): Promise<RemoteFleet> {
+  const refs = await remote.fetch();
+  const branches = refs.filter(({ kind }) => kind === 'branch');
+  const name = await findTrackedBranch(local.clone, branches);
+  const tip = branches.find((branch) => branch.name === name)?.commit;
+  if (name === null || tip === undefined || (await readTrackedBranch(local.clone, tip)) !== name)
+    throw new Fault(
+      'CLONE_REFUSED',
+      `${remote.name}/${name ?? 'main'} has no ${ANCHOR_PATH} for that branch; run windlass trust init, and push or merge its commit first`,
+    );
+  const service = await local.at(tip);
+  return { remote, refs, branch: name, service, authority: await service.readAuthority() };
+}
+
+async function readTrackedBranch(clone: Clone, commit: string): Promise<string | null> {
+  const file = await clone.file(commit, ANCHOR_PATH);
+  const parsed = file === null ? null : readAnchorHint(file.bytes);
+  return parsed !== null && 'hint' in parsed ? parsed.hint.ref.replace(/^refs\/heads\//, '') : null;
+}
+
+/** The checkout may be older than the anchor, so the remote's usual main branches are tried after HEAD. */
+async function findTrackedBranch(clone: Clone, branches: readonly RemoteRef[]): Promise<string | null> {
+  const { commit: head } = await clone.head();
+  const usual = branches.filter(({ name }) => name === 'main' || name === 'master').map(({ commit }) => commit);
+  for (const commit of [...(head === null ? [] : [head]), ...usual]) {
+    const name = await readTrackedBranch(clone, commit);
+    if (name !== null) return name;
+  }
+  return null;
+}
+
+/** Lists every different file with this ID: on branches, in pull requests, under its request tags and at HEAD. */
+export async function findRequestVersions(
+  local: CloneService,
+  { remote, refs, branch }: RemoteFleet,
+  id: string,
+): Promise<readonly RequestVersion[]> {
+  const select = (matches: (ref: RemoteRef) => boolean, describe: (name: string) => string) =>
+    refs.filter(matches).map(({ kind, name, commit }) => ({ commit, place: describe(name), kind }));
+  const describeBranch = (name: string): string => `${remote.name}/${name}`;
+  const { commit: head } = await local.clone.head();
+  const holders = [
+    ...select(({ kind, name }) => kind === 'branch' && name === branch, describeBranch),
+    // The requester's tag comes before other branches, to which anyone may have added commits.
+    ...select(
+      ({ kind, name }) => kind === 'tag' && name.startsWith(`windlass/request/${id}/`),
+      () => "the request's tag",
+    ),
+    ...select(({ kind, name }) => kind === 'branch' && name !== branch, describeBranch),
+    ...select(
+      ({ kind }) => kind === 'pull',
+      (number) => `pull request ${number}`,
+    ),
+    ...(head === null ? [] : [{ commit: head, place: 'your checkout', kind: 'local' }]),
+  ];
+  const path = requestPath(id);
+  const blobs = await local.clone.findBlobs(
+    holders.map(({ commit }) => commit),
+    path,
+  );
+  const versions: RequestVersion[] = [];
+  for (const blob of [...new Set(blobs)].filter((oid) => oid !== null).slice(0, MAX_VERSIONS)) {
+    const same = holders.filter((_, index) => blobs[index] === blob);
+    const commits = [...new Set(same.map(({ commit }) => commit))];
+    const file = await local.clone.file(commits[0]!, path);
+    if (file === null) continue;
+    versions.push({
+      sha256: hashFileBytes(file.bytes),
+      bytes: file.bytes,
+      commits,
+      places: [...new Set(same.map(({ place }) => place))],
+      isOnBranch: same.some(({ kind }) => kind === 'branch'),
+    });
+  }
+  return versions;
+}
+
+/** Lists the IDs on the tracked branch and in request tags. */
+export async function listRemoteRequestIds({ refs, service, authority }: RemoteFleet): Promise<readonly string[]> {
+  const files = await service.clone.files(authority.commit, 'requests');
+  const tagged = refs.flatMap(({ kind, name }) =>
+    kind === 'tag' ? (/^windlass\/request\/([^/]+)\//.exec(name)?.[1] ?? []) : [],
+  );
+  return [...new Set([...files.flatMap(({ path }) => parseRequestPath(path) ?? []), ...tagged])];
+}

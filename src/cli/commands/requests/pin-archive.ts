@@ -1,0 +1,127 @@
+// Turns the archive of a new request into a full ID, and checks it and the stacks before anything is signed.
+
+import type { CloneService } from '../../../app/clone/clone-service.ts';
+import {
+  type ArchiveNeed,
+  type ControllerInventory,
+  findArchive,
+  findLatestArchive,
+  listCandidates,
+} from '../../../app/clone/known-archives.ts';
+import { checkStacks } from '../../../app/clone/known-stacks.ts';
+import { readPublishedStatus } from '../../../app/published/read-status.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { PublishedArchive } from '../../../core/published/document.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { chooseFromList } from '../../choose.ts';
+import type { CommandContext } from '../../command.ts';
+import { formatStatusReading } from '../../views/published-status.ts';
+import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
+import type { RequestDocument } from './build-document.ts';
+
+const MAX_CHOICES = 20;
+
+export interface PinnedRequest {
+  readonly document: RequestDocument;
+  readonly facts: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+export async function pinArchive(
+  context: CommandContext,
+  service: CloneService,
+  commit: string,
+  document: RequestDocument,
+): Promise<PinnedRequest> {
+  const { kind, stack, stacks = [stack], archive: given } = document;
+  const need: ArchiveNeed = { stacks: stacks as readonly string[], acceptsGroup: kind === 'Recover' };
+  const isFullId = typeof given === 'string' && given.length === 64;
+  const allowsUnknown = context.flags['allow-unknown'] === true;
+  const inventory = await readInventory(context, service, commit, given);
+  const check = { stacks: need.stacks, mayBeGone: kind === 'Purge', allowsUnknown };
+  const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
+  if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
+
+  const archive =
+    given === undefined
+      ? await chooseArchive(context, inventory, need, service.nowMs())
+      : given === 'latest'
+        ? findLatestArchive(inventory, need)
+        : findArchive(inventory, String(given), need, allowsUnknown);
+  if (archive === null)
+    warnings.push('cannot confirm that the archive exists; the request stays pending until the controller has it');
+  else if (archive.kind === 'damaged') warnings.push(`the archive cannot be read: ${archive.why}`);
+  if (archive !== null && !isFullId && inventory?.isComplete === false)
+    warnings.push(`${inventory.origin} may be outdated, incomplete or about another controller`);
+  return {
+    document: { ...document, archive: archive?.id ?? given },
+    facts: archive && archive.kind !== 'damaged' ? formatArchiveFacts(toArchiveFacts(archive), service.nowMs()) : [],
+    warnings,
+  };
+}
+
+async function chooseArchive(
+  context: CommandContext,
+  inventory: ControllerInventory | null,
+  need: ArchiveNeed,
+  nowMs: number,
+): Promise<PublishedArchive> {
+  const describe = (archive: Parameters<typeof formatArchiveChoice>[0]): string => formatArchiveChoice(archive, nowMs);
+  if (!context.io.interactive || context.flags['yes']) {
+    const newest = inventory?.archives ? listCandidates(inventory, need).slice(0, 5) : [];
+    const lines = newest.map((archive) => `  known    ${describe(archive)}`);
+    throw new UsageError(['--archive is missing', ...lines, '  example  --archive latest'].join('\n'));
+  }
+  const candidates = listCandidates(inventory, need);
+  if (candidates.length > MAX_CHOICES)
+    context.io.log(`the newest ${MAX_CHOICES} of ${candidates.length} archives; name an older one with --archive ID`);
+  return chooseFromList(context, 'Which archive?', candidates.slice(0, MAX_CHOICES), describe);
+}
+
+/** The state directory is more current than the status document, but on a laptop it may be that of a local trial. */
+async function readInventory(
+  context: CommandContext,
+  service: CloneService,
+  commit: string,
+  wanted: unknown,
+): Promise<ControllerInventory | null> {
+  const local = await readLocalInventory(context, service, wanted);
+  const reading = await readPublishedStatus(service.clone, Date.now(), commit);
+  if (reading.kind === 'verified' && local?.archives?.length) {
+    const published = new Set(reading.document.archives?.map(({ id }) => id));
+    if (published.size === 0 || local.archives.some(({ id }) => published.has(id))) return local;
+  }
+  if (reading.kind === 'unknown' && local !== null) return local;
+  context.io.log(formatStatusReading(reading).join('\n'));
+  if (reading.kind === 'unknown') return null;
+  const { stacks, archives, omitted } = reading.document;
+  const isComplete = !reading.isStale && archives !== null && omitted.archives === 0;
+  return { origin: 'the status document', stacks, archives, isComplete };
+}
+
+async function readLocalInventory(
+  context: CommandContext,
+  { clone }: CloneService,
+  wanted: unknown,
+): Promise<ControllerInventory | null> {
+  try {
+    if (!(await context.hasState?.())) return null;
+    const app = await context.openApp('state');
+    const stacks = await app.stacks.list();
+    const archives = [...(await app.backups.list({}))];
+    // An archive may exist only in a replica.
+    if (typeof wanted === 'string' && wanted !== 'latest' && !archives.some(({ id }) => id.startsWith(wanted)))
+      for (const { name } of await app.backups.replicas())
+        for (const archive of await app.backups.list({ store: name }))
+          if (!archives.some(({ id }) => id === archive.id)) archives.push(archive);
+    const revision = stacks.find((stack) => stack.revision !== null)?.revision;
+    const isOfFleet = revision ? (await clone.object(revision)) !== null : false;
+    if (!isOfFleet && archives.length === 0) return null;
+    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, isComplete: isOfFleet };
+  } catch (error) {
+    // Signing needs no controller, so an unusable state directory must not prevent it.
+    if (!(error instanceof Fault || error instanceof UsageError)) throw error;
+    context.io.log(`warning: cannot read the state directory: ${error.message}`);
+    return null;
+  }
+}

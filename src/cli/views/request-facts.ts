@@ -1,0 +1,85 @@
+// Formats what the controller knows about a request and its archive, for the people who sign it.
+
+import { listArchiveStacks, type ReadableArchive } from '../../app/clone/known-archives.ts';
+import type { StatusReading } from '../../core/published/document.ts';
+import { formatDiscard } from '../../core/request/discard.ts';
+import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
+import { formatSize } from '../../core/size.ts';
+import { formatInstant, type Request } from '../../core/spec/kinds/request.ts';
+import { formatAge } from '../../core/status/format-condition.ts';
+import { formatDetailRow } from './approval.ts';
+import { formatStatusReading } from './published-status.ts';
+
+const formatTime = (atMs: number, nowMs: number): string =>
+  `${formatInstant(Math.floor(atMs / 1000) * 1000)} (${formatAge(Math.max(0, nowMs - atMs))} ago)`;
+
+/** One line of the list from which a requester chooses. */
+export const formatArchiveChoice = (archive: ReadableArchive, nowMs: number): string =>
+  [
+    archive.id.slice(0, 12),
+    formatTime(archive.madeAtMs, nowMs),
+    archive.kind === 'group' ? `group ${archive.group}` : `${formatSize(archive.sizeBytes)}  ${archive.purpose}`,
+    ...(archive.partial ? ['partial'] : []),
+    archive.verifiedAtMs === null ? 'never drilled' : 'drilled',
+  ].join('  ');
+
+type ArchiveFacts = Omit<RequestedArchive, 'sizeBytes' | 'group'> & { readonly sizeBytes: number | null };
+
+export function toArchiveFacts(archive: ReadableArchive): ArchiveFacts {
+  const uncovered = archive.kind === 'archive' ? (archive.uncovered ?? []) : [];
+  return {
+    id: archive.id,
+    stacks: listArchiveStacks(archive),
+    madeAtMs: archive.madeAtMs,
+    sizeBytes: archive.kind === 'archive' ? archive.sizeBytes : null,
+    uncovered: archive.partial && uncovered.length === 0 ? ["some of the stack's data"] : uncovered,
+    drilledAtMs: archive.verifiedAtMs,
+    isDamaged: archive.damagedAtMs !== null,
+  };
+}
+
+export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readonly string[] {
+  const { id, stacks, madeAtMs, sizeBytes, uncovered, drilledAtMs, isDamaged } = archive;
+  return [
+    `archive ${id.slice(0, 12)}${isDamaged ? ', which is DAMAGED' : ''}:`,
+    formatDetailRow('stack', stacks.join(', ')),
+    formatDetailRow('made', formatTime(madeAtMs, nowMs)),
+    ...(sizeBytes === null ? [] : [formatDetailRow('size', formatSize(sizeBytes))]),
+    formatDetailRow('coverage', uncovered.length === 0 ? 'complete' : `PARTIAL, lacks ${uncovered.join(', ')}`),
+    formatDetailRow('drill', drilledAtMs === null ? 'never drilled' : `passed ${formatTime(drilledAtMs, nowMs)}`),
+  ];
+}
+
+export interface PublishedFacts {
+  readonly facts: readonly string[];
+  /** The live data that would be lost. */
+  readonly losses: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** A summary is used only if it is about the same file, because an ID can be reused. */
+export function describePublishedRequest(
+  reading: StatusReading,
+  { id, subject, request }: { readonly id: string; readonly subject: string; readonly request: Request },
+  nowMs: number,
+): PublishedFacts {
+  const status = formatStatusReading(reading);
+  if (reading.kind === 'unknown') return { facts: status, losses: [], warnings: [] };
+  const { requests, archives, omitted } = reading.document;
+  const summary = requests.find((entry) => entry.id === id && entry.subject === subject);
+  const archiveId = 'archive' in request ? request.archive : undefined;
+  const listed = archives?.find((entry) => entry.id === archiveId);
+  const archive = summary?.archive ?? (listed && listed.kind !== 'damaged' ? toArchiveFacts(listed) : null);
+  const isMissing = archiveId !== undefined && archive === null && archives !== null && omitted.archives === 0;
+  return {
+    facts: [
+      ...status,
+      formatDetailRow('state', summary ? formatState(summary) : 'the controller has not reported on this request yet'),
+      ...(archive === null ? [] : formatArchiveFacts(archive, nowMs)),
+    ],
+    losses: (summary?.discards ?? []).map(formatDiscard),
+    warnings: summary?.warnings ?? (isMissing ? [`the controller lists no readable archive ${archiveId}`] : []),
+  };
+}
+
+const formatState = ({ state, detail }: RequestSummary): string => (detail === '' ? state : `${state}: ${detail}`);
