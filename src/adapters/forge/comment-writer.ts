@@ -1,0 +1,91 @@
+// Keeps one comment on a pull request. Anyone can copy the marker, so a comment is ours only if our user wrote it.
+import type { ApiClient } from './api-client.ts';
+import type { JsonValue } from './json-value.ts';
+import type { Platform } from './platform.ts';
+
+type Outcome = 'created' | 'updated' | 'unchanged';
+
+interface Comment {
+  readonly id: number;
+  readonly authorId: unknown;
+  readonly body: string;
+}
+
+export class CommentWriter {
+  readonly #api: ApiClient;
+  readonly #platform: Platform;
+  readonly #readToken: () => Promise<string>;
+  #author: { readonly token: string; id: unknown } | null = null;
+  #lastWrite: Promise<unknown> = Promise.resolve();
+
+  constructor(api: ApiClient, platform: Platform, readToken: () => Promise<string>) {
+    this.#api = api;
+    this.#platform = platform;
+    this.#readToken = readToken;
+  }
+
+  /** Calls run one after another, because two at once would both create the comment. */
+  upsert(number: number, marker: string, text: string, signal?: AbortSignal): Promise<Outcome> {
+    if (!/^[\w:./-]{1,200}$/.test(marker)) throw new Error(`invalid comment marker: ${marker}`);
+    const write = this.#lastWrite.then(() => this.#write(number, `<!-- ${marker} -->`, text, signal));
+    this.#lastWrite = write.catch(() => {});
+    return write;
+  }
+
+  async #write(number: number, header: string, text: string, signal?: AbortSignal): Promise<Outcome> {
+    const body = normalize(`${header}\n\n${text}`);
+    const author = await this.#identifyAuthor(signal);
+    const list = { ...this.#platform.buildCommentList(number), signal };
+    const marked: Comment[] = [];
+    const findOwn = (): Comment | undefined => marked.find(({ authorId }) => authorId === author.id);
+    for await (const json of this.#api.list(list)) {
+      const comment = this.#parseComment(json);
+      if (comment.body.startsWith(header)) marked.push(comment);
+      if (findOwn()) break;
+    }
+    const own = findOwn();
+    if (own?.body === body) return 'unchanged';
+    if (own && (await this.#update(number, own.id, body, signal))) return 'updated';
+
+    const { json } = await this.#api.send({ method: 'POST', path: list.path, body: { body }, signal });
+    const created = this.#parseComment(json);
+    author.id = json.at(this.#platform.commentAuthorField).at('id').integer();
+    // A token that cannot read its user learns it only now, and may find that it had a comment already.
+    const earlier = own ? undefined : findOwn();
+    if (!earlier || !(await this.#update(number, earlier.id, body, signal))) return 'created';
+    const path = this.#platform.buildCommentPath(number, created.id);
+    await this.#api.send({ method: 'DELETE', path, accept: [404], signal });
+    return 'updated';
+  }
+
+  /** Returns false if the comment has been deleted. */
+  async #update(number: number, id: number, body: string, signal?: AbortSignal): Promise<boolean> {
+    const { status } = await this.#api.send({
+      method: this.#platform.commentUpdateMethod,
+      path: this.#platform.buildCommentPath(number, id),
+      body: { body },
+      accept: [404],
+      signal,
+    });
+    return status !== 404;
+  }
+
+  /** The ID matches no comment while the user is unknown. A replaced token may belong to another user. */
+  async #identifyAuthor(signal?: AbortSignal): Promise<{ id: unknown }> {
+    const token = await this.#readToken();
+    if (this.#author?.token !== token)
+      this.#author = { token, id: (await this.#platform.readUser(this.#api, signal))?.id ?? Symbol('unknown') };
+    return this.#author;
+  }
+
+  #parseComment(json: JsonValue): Comment {
+    return {
+      id: json.at('id').integer(),
+      authorId: json.at(this.#platform.commentAuthorField).at('id').raw,
+      body: normalize(json.at('body').optionalText()),
+    };
+  }
+}
+
+/** Forges trim a comment and change its line endings, which must not count as a difference. */
+const normalize = (body: string): string => body.replaceAll('\r', '').trim();

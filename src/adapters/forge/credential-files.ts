@@ -1,0 +1,32 @@
+// Reads the forge's token and CA certificates from files, which can be replaced while the controller runs.
+import { readFile, stat } from 'node:fs/promises';
+import { Fault } from '../../core/fault.ts';
+
+const MAX_TOKEN_BYTES = 16 * 1024;
+const MAX_CA_BYTES = 1024 * 1024;
+
+/** Throws FORGE_DENIED, whose message never includes the content. */
+export async function readTokenFile(path: string): Promise<string> {
+  const createFault = (reason: string): Fault => new Fault('FORGE_DENIED', `the forge's token file ${path} ${reason}`);
+  const token = (await readSmallFile(path, MAX_TOKEN_BYTES, createFault)).trim();
+  if (token === '') throw createFault('is empty');
+  return token;
+}
+
+export async function readCaFile(path: string): Promise<string> {
+  const createFault = (reason: string): Fault => new Fault('FORGE_UNREACHABLE', `the CA file ${path} ${reason}`);
+  const pem = await readSmallFile(path, MAX_CA_BYTES, createFault);
+  // Node.js would silently ignore other content and then report an unknown issuer.
+  if (!pem.includes('-----BEGIN CERTIFICATE-----')) throw createFault('contains no PEM certificate');
+  return pem;
+}
+
+async function readSmallFile(path: string, maxBytes: number, createFault: (reason: string) => Fault): Promise<string> {
+  const fail = (error: NodeJS.ErrnoException): never => {
+    throw createFault(`cannot be read: ${error.code}`);
+  };
+  const stats = await stat(path).catch(fail);
+  if (!stats.isFile()) throw createFault('is not a regular file');
+  if (stats.size > maxBytes) throw createFault(`is larger than ${maxBytes / 1024} KiB`);
+  return readFile(path, 'utf8').catch(fail);
+}
