@@ -9,7 +9,7 @@ import ssh2 from 'ssh2';
 
 const SCRIPT = resolve(import.meta.dirname, '../scripts/servers');
 const READY_MS = 30_000;
-const NOBODY = 65_534;
+export const NOBODY = 65_534;
 
 export type ServerName =
   | 'age'
@@ -61,7 +61,7 @@ interface ServerOptions {
   readonly prepare?: (folder: string, port: number) => void;
 }
 
-async function start({ path, args, env = {}, uid, probe, prepare }: ServerOptions): Promise<RunningServer> {
+export async function start({ path, args, env = {}, uid, probe, prepare }: ServerOptions): Promise<RunningServer> {
   const folder = mkdtempSync(join(tmpdir(), 'wlt-server-'));
   const port = await freePort();
   prepare?.(folder, port);
@@ -96,7 +96,7 @@ async function killAndWait(child: ChildProcess): Promise<void> {
   await exited;
 }
 
-const probeHttp = (path: string) => async (port: number) => {
+export const probeHttp = (path: string) => async (port: number) => {
   const response = await fetch(`http://127.0.0.1:${port}${path}`);
   if (!response.ok) throw new Error(`the server responded with ${response.status}`);
 };

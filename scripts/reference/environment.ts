@@ -3,6 +3,9 @@
 export const ENVIRONMENT: Readonly<Record<string, string>> = {
   WINDLASS_SOURCE: 'the repository, like `--source`',
   WINDLASS_SOURCE_PASSWORD: 'the password or token of an HTTP source',
+  WINDLASS_FORGE_TOKEN: 'the API token with which `--pr` opens a pull request',
+  WINDLASS_FORGE: 'the kind of forge for `--pr`, if it is not detected: `github`, `gitlab`, `gitea` or `forgejo`',
+  WINDLASS_FORGE_URL: "the forge's web address for `--pr`, if the remote's URL does not imply it",
   WINDLASS_STATE: 'the state directory, like `--state`',
   WINDLASS_OVERLAY: 'the overlay directory, like `--overlay`',
   WINDLASS_AGE_KEY: "the vault's age key; it takes precedence over a key file",
@@ -14,7 +17,7 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   DOCKER_CONFIG: 'the directory of Docker contexts and registry credentials; default: `~/.docker`',
   'AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN': 'the credentials of an S3 store that configures none',
   SSH_AUTH_SOCK: 'the SSH agent, for a source without `sshKeyFile`',
-  'http_proxy https_proxy all_proxy no_proxy HTTPS_PROXY ALL_PROXY NO_PROXY': 'the proxy for git fetches',
+  'http_proxy https_proxy all_proxy no_proxy HTTPS_PROXY ALL_PROXY NO_PROXY': 'the proxy for git and the forge',
   'SSL_CERT_FILE SSL_CERT_DIR GIT_SSL_CAINFO': 'the CA certificates for git fetches',
   XDG_STATE_HOME: 'the parent of the default state directory, except for root',
   XDG_CONFIG_HOME: 'the parent of the default SOPS key file, `sops/age/keys.txt`',

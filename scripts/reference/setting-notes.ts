@@ -67,6 +67,13 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     state: 'the state directory; default: `/var/lib/windlass` for root, otherwise `~/.local/state/windlass`',
     overlay: 'a directory of untracked files and data, laid out like the repository; `none` stops using one',
     sources: 'the repository to watch; entries after the first are ignored with a warning',
+    ...under('sources[].forge', {
+      kind: 'which API the server has',
+      tokenFile: 'a file with the API token; it is read for each request',
+      url: "the forge's web address; by default it is derived from the source's `url`",
+      repository: "the repository's path, such as `acme/fleet`; by default it is derived from the source's `url`",
+      forks: 'also preview pull requests from forks',
+    }),
     ...under('sources[]', {
       name: ['the name of the source', 'main'],
       poll: ['how often to fetch', '60s'],

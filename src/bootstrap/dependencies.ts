@@ -40,6 +40,9 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const stateDir = resolve(options.stateDir);
   createStateDir(stateDir);
   const clock = new RealClock();
+  const forge = options.forge
+    ? await (await import('./forge.ts')).openConfiguredForge(options.forge, options.access?.caFile, clock)
+    : null;
   const store = openStore({ directory: stateDir });
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
@@ -71,7 +74,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
     source,
     pullRequestMirror,
-    forge: null,
+    forge,
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {

@@ -2,6 +2,7 @@
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
+import type { ForgeAddress } from '../core/forge/address.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
@@ -14,6 +15,8 @@ export interface DependencyOptions {
   readonly snapshot?: 'commit' | 'worktree';
   /** The credentials for a private repository. */
   readonly access?: SourceAccess;
+  /** Default: pull requests get no comments. */
+  readonly forge?: ForgeSettings;
   /** The engine's address. By default it is found the way the Docker CLI finds it. */
   readonly host?: string;
   /** Enables TLS for `host` with the ca.pem, cert.pem and key.pem in this directory. */
@@ -48,6 +51,11 @@ export interface DependencyOptions {
   readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
+}
+
+export interface ForgeSettings extends ForgeAddress {
+  readonly tokenFile: string;
+  readonly allowsForks: boolean;
 }
 
 export interface ArchiveOptions {

@@ -10,6 +10,7 @@ import type { DependencyOptions } from '../options.ts';
 import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
+import { parseForge } from './forge.ts';
 import { parseEngine, parseNodes } from './nodes.ts';
 import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
@@ -44,7 +45,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
   return {
     stateDir: resolveStateDir(state),
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
-    ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseAccess(declared) : {}),
+    ...(sourceOverride === undefined || sourceOverride === declared?.url ? { ...parseAccess(declared), ...parseForge(declared) } : {}),
     ...parseEngine(textFlag(flags, 'host'), config),
     ...(settleMs === undefined ? {} : { settleMs }),
     ...(concurrency === undefined ? {} : { concurrency }),

@@ -6,10 +6,11 @@ import type { Call } from '../../call.ts';
 import { checkBackups } from './backup-check.ts';
 import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
+import { checkForge } from './forge-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
-  const { source, archives } = ctx.deps;
+  const { source, forge, archives } = ctx.deps;
   const results: CheckResult[] = [];
   const check = async (name: string, help: string, run: () => string | Promise<string>): Promise<void> => {
     try {
@@ -28,6 +29,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     tip = await source.fetch();
     return `${source.spec.url} ${source.spec.ref} is at ${tip.slice(0, 12)}`;
   });
+  if (forge) await check('forge', '', () => checkForge(forge, signal));
   await check('clock', 'set the clock of this machine, for example with an NTP client', () =>
     doctorChecks.clock(ctx, tip),
   );

@@ -1,10 +1,22 @@
 // The schema of windlass.yaml, the controller configuration that is kept on the host, outside the repository.
 import { type Static, Type } from 'typebox';
+import { FORGE_KINDS } from '../../forge/address.ts';
 import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
 import { HostPath } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
+
+const Forge = Type.Object(
+  {
+    kind: oneOf(FORGE_KINDS, { description: '`github`, `gitlab`, `gitea` or `forgejo`' }),
+    tokenFile: Path,
+    url: Type.Optional(Url),
+    repository: Type.Optional(Type.String({ minLength: 1, maxLength: 1000 })),
+    forks: Type.Optional(Type.Boolean({ default: false })),
+  },
+  { ...strict, description: 'the server on whose pull requests the controller reports' },
+);
 
 const Source = Type.Object(
   {
@@ -26,6 +38,7 @@ const Source = Type.Object(
     sshKeyFile: Type.Optional(Path),
     knownHostsFile: Type.Optional(Path),
     caFile: Type.Optional(Path),
+    forge: Type.Optional(Forge),
   },
   { ...strict, description: 'a repository to watch' },
 );
