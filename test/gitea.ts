@@ -165,12 +165,15 @@ export class GiteaRepository {
 
   /** Returns the number. It waits for Gitea, which registers a pushed branch in the background. */
   async openPullRequest(head: string, { base = 'main', title = head, user = this.#owner } = {}): Promise<number> {
-    return (await retryOn(404, () => this.api<{ number: number }>('POST', '/pulls', { head, base, title }, user))).number;
+    return (await retryOn(404, () => this.api<{ number: number }>('POST', '/pulls', { head, base, title }, user)))
+      .number;
   }
 
   /** Presses the merge button once Gitea has checked for conflicts, and deletes the branch. Returns the new tip. */
   async merge(number: number, style: MergeStyle): Promise<string> {
-    await retryOn(405, () => this.api('POST', `/pulls/${number}/merge`, { Do: style, delete_branch_after_merge: true }));
+    await retryOn(405, () =>
+      this.api('POST', `/pulls/${number}/merge`, { Do: style, delete_branch_after_merge: true }),
+    );
     return (await this.api<{ merge_commit_sha: string }>('GET', `/pulls/${number}`)).merge_commit_sha;
   }
 

@@ -19,7 +19,13 @@ import type { Forge } from '../ports/forge.ts';
 import type { ForgeSettings } from './options.ts';
 
 export function openConfiguredForge(settings: ForgeSettings, caFile: string | undefined, clock: Clock): Promise<Forge> {
-  return openForge({ ...settings, caFile, clock, env: process.env, readToken: () => readTokenFile(settings.tokenFile) });
+  return openForge({
+    ...settings,
+    caFile,
+    clock,
+    env: process.env,
+    readToken: () => readTokenFile(settings.tokenFile),
+  });
 }
 
 export interface ConnectOptions extends TransportOptions {

@@ -89,7 +89,10 @@ export class ApiClient {
       if (nextQuery === null) return;
       query = { ...request.query, ...nextQuery };
     }
-    throw new Fault('FORGE_REFUSED', `the forge at ${this.#origin} has more than ${MAX_PAGES} pages at ${request.path}`);
+    throw new Fault(
+      'FORGE_REFUSED',
+      `the forge at ${this.#origin} has more than ${MAX_PAGES} pages at ${request.path}`,
+    );
   }
 
   createFault(request: ApiRequest, { status, json }: Pick<ApiResponse, 'status' | 'json'>): Fault {

@@ -30,7 +30,11 @@ export function createPlatform(repository: string): Platform {
     commentAuthorField: 'user',
 
     async setCommitStatus(api, commit, status, signal) {
-      const { json } = await api.send({ path: `${root}/commits/${commit}/status`, query: { limit: PAGE_SIZE }, signal });
+      const { json } = await api.send({
+        path: `${root}/commits/${commit}/status`,
+        query: { limit: PAGE_SIZE },
+        signal,
+      });
       const statuses = json.at('statuses');
       if (!statuses.isAbsent && containsStatus(statuses.list(), 'status', status)) return;
       await api.send({ method: 'POST', path: `${root}/statuses/${commit}`, body: buildStatusBody(status), signal });

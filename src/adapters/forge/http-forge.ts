@@ -72,7 +72,9 @@ class HttpForge implements Forge {
 
   async findMergedPullRequests(commit: string, signal?: AbortSignal): Promise<readonly PullRequest[]> {
     const select = (items: readonly JsonValue[]): PullRequest[] =>
-      items.flatMap((json) => this.#platform.parsePullRequest(json) ?? []).filter((pull) => pull.mergeCommit === commit);
+      items
+        .flatMap((json) => this.#platform.parsePullRequest(json) ?? [])
+        .filter((pull) => pull.mergeCommit === commit);
     const path = this.#platform.buildCommitPullRequestsPath(commit);
     const { status, json } = await this.#api.send({ path, accept: [404, 422], signal });
     const found = status >= 400 ? [] : select(Array.isArray(json.raw) ? json.list() : [json]);

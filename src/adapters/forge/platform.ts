@@ -37,7 +37,11 @@ export interface Platform extends ApiConventions {
 }
 
 /** Reads `/user`, which all forges have. */
-export async function readTokenUser(api: ApiClient, nameField: string, signal?: AbortSignal): Promise<ForgeUser | null> {
+export async function readTokenUser(
+  api: ApiClient,
+  nameField: string,
+  signal?: AbortSignal,
+): Promise<ForgeUser | null> {
   const { status, json } = await api.send({ path: '/user', accept: [403], signal });
   return status === 403 ? null : { id: json.at('id').integer(), name: json.at(nameField).text() };
 }

@@ -45,7 +45,9 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
   return {
     stateDir: resolveStateDir(state),
     source: url ? resolveSource(declared?.name ?? 'main', resolveAddress(url), ref, detached) : null,
-    ...(sourceOverride === undefined || sourceOverride === declared?.url ? { ...parseAccess(declared), ...parseForge(declared) } : {}),
+    ...(sourceOverride === undefined || sourceOverride === declared?.url
+      ? { ...parseAccess(declared), ...parseForge(declared) }
+      : {}),
     ...parseEngine(textFlag(flags, 'host'), config),
     ...(settleMs === undefined ? {} : { settleMs }),
     ...(concurrency === undefined ? {} : { concurrency }),
