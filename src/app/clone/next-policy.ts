@@ -1,11 +1,15 @@
 // Drafts and signs the next version of the trust policy.
 
 import { draftNextPolicy } from '../../core/trust/policy/next-policy.ts';
+import type { PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
+import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import type { RemoteRef } from '../../ports/clone-remote.ts';
 import type { Detailed } from '../call.ts';
-import type { CloneAuthority } from './authority.ts';
+import { type CloneAuthority, findEffectivePolicy } from './authority.ts';
 import type { CloneService, StatementResult } from './clone-service.ts';
+import { findProposedPolicy, findRemoteBranch } from './proposed-policy.ts';
 
 const DEFAULT_LIFETIME_MS = 90 * 24 * 3_600_000;
 
@@ -14,19 +18,19 @@ function findNewestVersion({ policyFiles, policy: effective }: CloneAuthority): 
   return versions.reduce((a, b) => (b.version > a.version ? b : a), effective);
 }
 
-interface PolicyToSign {
+interface PolicyCandidate {
   readonly version: PolicyVersion;
   readonly isCommitted: boolean;
 }
 
 /** Reads the policy version from HEAD, or else from the work tree. A draft is committed with the signature. */
-async function findVersion(service: CloneService, authority: CloneAuthority, number: number): Promise<PolicyToSign> {
+async function findVersion(service: CloneService, authority: CloneAuthority, number: number): Promise<PolicyCandidate> {
   const path = policyPath(number);
   const committed = authority.policyFiles.find((file) => file.path === path);
   const drafted = await service.clone.readWorktreeFile(path);
   if (committed === undefined && drafted === null)
     throw new UsageError(
-      `nothing to sign: version ${number - 1} is in effect and ${path} does not exist\n  help     windlass trust policy new`,
+      `nothing to sign: version ${number - 1} is in effect and ${path} does not exist\n  help     windlass trust policy new; to sign a pushed proposal, pass --push`,
     );
   if (committed !== undefined && (drafted === null || Buffer.compare(committed.bytes, drafted) !== 0))
     throw new UsageError(
@@ -47,7 +51,7 @@ export async function writePolicyDraft(service: CloneService, authority: CloneAu
   const newest = findNewestVersion(authority);
   if (newest.version > authority.policy.version)
     throw new UsageError(
-      `version ${newest.version} already exists and is not in effect yet\n  help     edit ${policyPath(newest.version)} if nobody has signed it, then: windlass trust policy sign ${newest.version}`,
+      `version ${newest.version} already exists and is not in effect yet\n  help     if the admins have signed it, get their tags: git fetch --tags\n           or edit ${policyPath(newest.version)} if nobody has signed it, then: windlass trust policy sign ${newest.version}`,
     );
   const path = policyPath(newest.version + 1);
   const text = draftNextPolicy(newest);
@@ -57,15 +61,15 @@ export async function writePolicyDraft(service: CloneService, authority: CloneAu
 }
 
 /** Throws UsageError unless the version directly follows the one in effect. */
-export async function loadPolicyToSign(
+async function loadNextVersion(
   service: CloneService,
   authority: CloneAuthority,
   number: number,
-): Promise<PolicyToSign> {
+): Promise<PolicyCandidate> {
   const current = authority.policy;
   if (number <= current.version)
     throw new UsageError(
-      `version ${number} ${number === 1 ? 'needs no signatures: the anchor pins it' : 'is already in effect'}`,
+      `version ${number} ${number === 1 ? 'needs no signatures: the anchor pins it' : 'is already in effect; to renew its signatures, pass --tag or --push'}`,
     );
   if (number > current.version + 1)
     throw new UsageError(`sign version ${current.version + 1} first: version ${current.version} is in effect`);
@@ -82,8 +86,73 @@ export async function loadPolicyToSign(
   return { version, isCommitted };
 }
 
-export interface SignPolicyInput extends PolicyToSign {
+export interface PolicyToSign extends PolicyCandidate {
+  /** The service to sign with. For a version from the remote, it leaves the checkout alone. */
+  readonly service: CloneService;
+  /** Its policy is the version before the one to sign. */
+  readonly authority: CloneAuthority;
+  /** The remote ref that holds the version, unless it is in the checkout. */
+  readonly from?: RemoteRef;
+}
+
+export interface PolicySelection {
+  /** By default, the version after the one in effect. */
+  readonly number: number | undefined;
+  /** A prefix of the digest that the file must have. */
+  readonly sha256: string | undefined;
+  /** Allows a version that is already in effect, whose signatures a new controller may need again. */
+  readonly mayRenew: boolean;
+  /** The remote's refs, if they were just fetched. They are searched if the checkout lacks the version. */
+  readonly remoteRefs: readonly RemoteRef[] | undefined;
+}
+
+export async function loadPolicyToSign(service: CloneService, selection: PolicySelection): Promise<PolicyToSign> {
+  const toSign = await selectVersion(service, selection);
+  const { version, sha256 } = toSign.version;
+  if (!sha256.startsWith(selection.sha256 ?? ''))
+    throw new UsageError(
+      `${policyPath(version)} has the digest ${sha256}, not ${selection.sha256}\n  help     update your branch, or switch to the deployed one and pass --push`,
+    );
+  return toSign;
+}
+
+async function selectVersion(service: CloneService, selection: PolicySelection): Promise<PolicyToSign> {
+  const { remoteRefs, sha256 } = selection;
+  const local = await service.readAuthority();
+  const localPath = policyPath(selection.number ?? local.policy.version + 1);
+  const deployed = findRemoteBranch(remoteRefs ?? [], local.hint.ref);
+  const isRemote = deployed !== undefined && (await service.clone.readWorktreeFile(localPath)) === null;
+  // The anchor and the current admins come from the deployed branch, because a proposal could change them.
+  const base = isRemote ? await service.at(deployed.commit) : service;
+  const authority = isRemote ? await base.readAuthority() : local;
+  const number = selection.number ?? authority.policy.version + 1;
+  if (selection.mayRenew && number > 1 && number <= authority.policy.version)
+    return { ...(await loadRenewal(authority, number)), service: base, ...(isRemote ? { from: deployed } : {}) };
+  if (!isRemote || number !== authority.policy.version + 1)
+    return { ...(await loadNextVersion(base, authority, number)), service: base, authority };
+  const proposal = await findProposedPolicy(service, authority, remoteRefs ?? [], sha256);
+  if (proposal === null)
+    throw new UsageError(
+      `nothing to sign: neither this checkout nor the remote has a valid ${policyPath(number)}${sha256 === undefined ? '' : ` with the digest ${sha256}`}\n  help     ask its author to push it, or draft it: windlass trust policy new`,
+    );
+  const view = await service.at(deployed.commit, proposal.commits);
+  return { version: proposal.version, isCommitted: true, service: view, authority, from: proposal.ref };
+}
+
+/** A clone verifies the chain from version 1, so its files up to the effective version are all genuine. */
+async function loadRenewal(authority: CloneAuthority, number: number): Promise<Omit<PolicyToSign, 'service'>> {
+  const [policy, version] = [number - 1, number].map(
+    (wanted) => readPolicy(authority.policyFiles.find(({ path }) => path === policyPath(wanted))!).version!,
+  ) as [PolicyVersion, PolicyVersion];
+  const signers = await loadPolicySigners(policy, authority.anchor.revoked);
+  return { version, isCommitted: true, authority: { ...authority, policy, signers } };
+}
+
+export interface SignPolicyInput {
+  /** Signs with a tag only, instead of a commit and a tag. */
   readonly tag: boolean;
+  /** A new branch for the commit. */
+  readonly branch: string | undefined;
   readonly expiresMs: number | undefined;
 }
 
@@ -95,41 +164,43 @@ export interface SignPolicyResult extends StatementResult {
   readonly mayStillSign: readonly string[];
 }
 
-/** The details are the clone's trust state with the new signature. */
+/** The details say what the version still lacks with the new signature. */
 export async function signPolicyVersion(
-  service: CloneService,
-  authority: CloneAuthority,
-  { version, isCommitted, tag, expiresMs }: SignPolicyInput,
-): Promise<Detailed<SignPolicyResult, CloneAuthority>> {
+  { service, authority, version, isCommitted, from }: PolicyToSign,
+  { tag, branch, expiresMs }: SignPolicyInput,
+): Promise<Detailed<SignPolicyResult, PolicyDrift | null>> {
+  const { clone } = service;
   const number = version.version;
-  const nowMs = service.nowMs();
-  const name = `windlass/policy/${number}/${service.generateSuffix()}`;
-  const policyCommit = tag
-    ? ((await service.clone.listFileCommits(policyPath(number)))[0] ?? authority.commit)
-    : authority.commit;
+  const file = { path: policyPath(number), bytes: version.bytes };
+  const name = service.generateTagName('policy', String(number));
+  const target = from?.commit ?? (await clone.listFileCommits(file.path))[0] ?? authority.commit;
   const { oid } = await service.signStatement(authority, {
     type: 'policy',
     subject: version.sha256,
     policy: authority.policy.sha256,
-    expiresMs: expiresMs ?? nowMs + DEFAULT_LIFETIME_MS,
+    expiresMs: expiresMs ?? service.nowMs() + DEFAULT_LIFETIME_MS,
     title: `Sign policy version ${number}`,
-    ...(isCommitted ? {} : { files: [{ path: policyPath(number), bytes: version.bytes }] }),
-    ...(tag ? { tag: { name, commit: policyCommit } } : {}),
+    ...(isCommitted ? {} : { files: [file] }),
+    ...(tag ? { tag: { name, commit: target } } : { twinTag: name }),
+    ...(branch === undefined ? {} : { branch }),
   });
 
-  const after = await service.readAuthority();
-  const isInEffect = after.policy.sha256 === version.sha256;
+  const files = [...authority.policyFiles.filter(({ path }) => path !== file.path), file];
+  const statements = await clone.statements((await service.requireHead()).commit);
+  const { policy, drift } = await findEffectivePolicy(service.nowMs(), authority.anchor, files, statements);
+  const isInEffect = policy !== null && policy.version >= number;
 
-  const statement = { ...(await service.verifyPolicySignature(authority, version, oid)), tag: tag ? name : null };
   return {
     result: {
       version: number,
       sha256: version.sha256,
-      ...statement,
+      ...(await service.verifyPolicySignature(authority, version, oid)),
+      tag: tag ? name : null,
+      ...(tag ? {} : { twinTag: name }),
       inEffect: isInEffect,
-      missing: isInEffect ? 0 : (after.drift?.missing ?? 0),
-      mayStillSign: isInEffect ? [] : (after.drift?.mayStillSign ?? []),
+      missing: isInEffect ? 0 : (drift?.missing ?? 0),
+      mayStillSign: isInEffect ? [] : (drift?.mayStillSign ?? []),
     },
-    details: after,
+    details: isInEffect ? null : drift,
   };
 }

@@ -182,8 +182,7 @@ describe('windlass trust init', () => {
     expect(people.read('trust/anchor.yaml')).toBe('mine\n');
   });
 
-  it('refuses an empty repository, a detached HEAD, a merge in progress and a folder outside git', async () => {
-    expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(/no commit yet/);
+  it('refuses a detached HEAD, a merge in progress and a folder outside git', async () => {
     start();
     people.git('checkout', '-q', '--detach');
     expect((await people.runAs('anna', 'trust', 'init', ...admin('anna'))).err).toMatch(

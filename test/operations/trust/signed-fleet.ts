@@ -178,7 +178,12 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
     return name;
   }
 
-  open(deploy: 'none' | 'head' | 'all' = 'none'): OperationContext {
+  renameTag(from: string, to: string): void {
+    this.git('tag', to, from);
+    this.git('tag', '-d', from);
+  }
+
+  open(deploy: 'none' | 'head' | 'all' = 'none', minPolicyVersion = 1): OperationContext {
     const { sim } = this;
     const source = openSource({
       spec: { name: 'main', url: this.bare, ref: 'main' },
@@ -208,6 +213,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
       genesis: this.genesis,
       environment: 'production',
       policySha256: this.subject('trust/policy/v0001.yaml'),
+      minPolicyVersion,
       clockSkewMs: 300_000,
       maxLifetimeMs: 30 * 24 * HOUR,
     };

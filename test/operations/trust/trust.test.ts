@@ -1257,6 +1257,29 @@ describe('a flood of statements', () => {
   });
 });
 
+describe('a statement tag under another name', () => {
+  const evaluate = async ({ ctx: { deps } }: Fleet) =>
+    (await loadTrustSnapshot(deps, await deps.source.fetch())).requests[0]?.evaluation;
+
+  it('does not approve, and a copy does not cancel the original', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    const tag = fleet.tag(fleet.message('approve', subject), 'bert');
+    fleet.renameTag(tag, 'windlass/other');
+    expect(await evaluate(fleet)).toMatchObject({ missing: 2, ignored: [{ reason: 'tag-name-mismatch' }] });
+    fleet.git('tag', tag, 'windlass/other');
+    expect(await evaluate(fleet)).toMatchObject({ missing: 1, ignored: [] });
+  });
+
+  it('still rejects', async () => {
+    const fleet = await open();
+    const subject = fleet.request('one');
+    for (const name of ['bert', 'cleo']) fleet.approve(subject, name);
+    fleet.renameTag(fleet.tag(fleet.message('reject', subject), 'bert'), 'windlass/other');
+    expect(await evaluate(fleet)).toMatchObject({ state: 'rejected' });
+  });
+});
+
 describe('the policy', () => {
   it('takes effect only when enough admins of the previous version signed it', async () => {
     const fleet = await open();
@@ -1330,6 +1353,24 @@ describe('the policy', () => {
       fleet.commit({ [TWO]: `${text}# altered\n` }, 'altered');
       expect((await readChain(fleet)).summary).toBe('none policy-missing');
       fleet.commit({ [TWO]: text }, 'brought back', 'anna');
+      expect((await readChain(fleet)).summary).toBe('2 -');
+    });
+
+    it('is absent if a signing tag was renamed', async () => {
+      const fleet = fresh();
+      const { subject } = proposeAndSign(fleet, ['anna']);
+      fleet.renameTag(fleet.tag(fleet.message('policy', subject), 'bert'), 'windlass/other');
+      expect((await readChain(fleet)).summary).toBe('none policy-signatures-expired');
+    });
+
+    it('is absent while missing tags leave it below the minimum version', async () => {
+      const fleet = fresh();
+      const { subject } = proposeAndSign(fleet, []);
+      fleet.open('none', 2);
+      expect((await readChain(fleet)).summary).toBe('none policy-below-minimum');
+      const tags = ['anna', 'bert'].map((name) => fleet.tag(fleet.message('policy', subject), name));
+      expect((await readChain(fleet)).summary).toBe('2 -');
+      fleet.git('tag', '-d', ...tags);
       expect((await readChain(fleet)).summary).toBe('2 -');
     });
 
@@ -1475,6 +1516,18 @@ describe('a deploy that needs signatures', () => {
       await fleet.poll();
       return fleet;
     };
+
+    it('all: the tag of a signing commit does not make its permission start earlier', async () => {
+      const fleet = await begin('all');
+      const text = fleet.policy(2).replace(DEPLOYERS, 'stacks: ["*"], requesters: [anna, bert]');
+      fleet.commit({ 'trust/policy/v0002.yaml': text }, 'propose', 'anna');
+      fleet.tag(fleet.message('policy', sha(text)), 'bert');
+      fleet.commit(compose, 'use it', 'bert');
+      const message = fleet.message('policy', sha(text));
+      fleet.commit({}, message, 'anna');
+      fleet.tag(message, 'anna');
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: /);
+    });
 
     it('all: within one push, a permission applies only after it is granted', async () => {
       const fleet = await begin('all');

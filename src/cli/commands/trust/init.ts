@@ -1,6 +1,7 @@
 // `windlass trust init`: creates a fleet's first policy and trust anchor in the user's clone.
 import { readFile } from 'node:fs/promises';
-import { commitFirstPolicy } from '../../../app/clone/first-policy.ts';
+import { commitFirstPolicy, type FirstPolicyResult } from '../../../app/clone/first-policy.ts';
+import { findRemoteBranch } from '../../../app/clone/proposed-policy.ts';
 import { ANCHOR_PATH, ANCHOR_PATTERNS, formatAnchorBlock } from '../../../core/trust/anchor-hint.ts';
 import { policyPath } from '../../../core/trust/policy/policy-file.ts';
 import { needsSelfApproval, parsePublicKeyFile, type StarterAdmin } from '../../../core/trust/policy/starter-policy.ts';
@@ -9,6 +10,7 @@ import { type Command, countFlag, type Flags, listFlag, textFlag } from '../../c
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, requireBranch } from '../../signing.ts';
 import { formatDetailRow } from '../../views/approval.ts';
+import { openTrustRemote, publishTrustChange, shortenBranch, trustPublishFlags } from './publish-trust.ts';
 
 const MAX_KEY_BYTES = 256 * 1024;
 const ADMIN_NAME = /^[a-z0-9][a-z0-9._@+-]{0,99}$/;
@@ -33,8 +35,10 @@ export const init: Command = {
       help: 'number of signatures or approvals required; default 2, or 1 with one admin',
     },
     environment: { type: 'string', value: 'NAME', help: "the fleet's environment name; default production" },
+    ...trustPublishFlags,
   },
-  async run({ io, json, flags, clone }) {
+  async run(context) {
+    const { io, json, flags } = context;
     const admins = await readAdmins(flags);
     const threshold = countFlag(flags, 'threshold', Math.min(2, admins.length));
     if (threshold < 1 || threshold > admins.length)
@@ -46,24 +50,45 @@ export const init: Command = {
     if (!ANCHOR_PATTERNS.environment.test(environment))
       throw new UsageError('--environment takes 1 to 100 printable characters');
 
-    const service = await openCloneService({ ...(clone ? { clone } : {}) });
-    requireBranch(await service.requireHead(), 'git switch -c BRANCH');
-    const result = await commitFirstPolicy(service, {
+    const service = await openCloneService(context);
+    requireBranch(await service.clone.head(), 'git switch -c BRANCH');
+    const remote = await openTrustRemote(service, flags);
+    const remoteRefs = await remote?.fetch();
+    const { result, details: genesis } = await commitFirstPolicy(service, {
       admins,
       threshold,
       environment,
       ref: flags['ref'] === undefined ? undefined : ref,
+      remoteRefs,
+      forPullRequest: flags['pr'] === true,
     });
     const { commit, signed: sign } = result;
+    const { anchor } = result.trust;
     const path = policyPath(1);
-    if (json) io.json(result);
-    else io.print(formatAnchorBlock(result.trust.anchor).trimEnd());
+    // The anchor is printed before the push, so that a failed push cannot lose it.
+    if (!json) io.print(formatAnchorBlock(anchor).trimEnd());
     io.log(`${path} and ${ANCHOR_PATH} are committed as ${commit.slice(0, 12)}${sign ? ', signed' : ', not signed'}`);
-    if (needsSelfApproval(admins.length, threshold))
-      io.log('with this few admins, requesters may approve their own requests; add more admins to prevent that');
+    io.log(describeQuorum(result, admins.length, threshold).join('\n'));
+
+    const branch = requireBranch(await service.clone.head(), 'git switch -c BRANCH');
+    const base = shortenBranch(anchor.ref);
+    // A pull request needs a base, which an empty remote lacks.
+    if (flags['pr'] === true && findRemoteBranch(remoteRefs ?? [], anchor.ref) === undefined)
+      await remote?.push({ tags: [], branch: { name: base, commit: genesis.commit } });
+    else if (!genesis.isOnBranch)
+      io.log(
+        `${io.stderrPainter.paint('yellow', 'warning')}: ${base} does not exist yet; the anchor only works if it starts from the genesis commit: git push origin ${genesis.commit}:${anchor.ref}`,
+      );
+    const published = await publishTrustChange(context, remote, {
+      tags: [],
+      branch: { name: shortenBranch(branch), commit },
+      base,
+      title: 'Begin the trust policy',
+      body: `Adds ${path}. Check that each key belongs to its owner. Any merge method works.`,
+    });
+    if (json) io.json({ ...result, ...published.fields });
     io.log(
       [
-        formatDetailRow('next', `review ${path}, then push`),
         formatDetailRow(
           'then',
           "add the block above to windlass.yaml on the controller's host, never to this repository",
@@ -78,9 +103,30 @@ export const init: Command = {
         ),
       ].join('\n'),
     );
-    return EXIT.done;
+    return published.hasFailed ? EXIT.failed : EXIT.done;
   },
 };
+
+function describeQuorum({ peoplePerRequest }: FirstPolicyResult, admins: number, threshold: number): readonly string[] {
+  const allowsSelfApproval = needsSelfApproval(admins, threshold);
+  const approvers = allowsSelfApproval ? threshold - 1 : threshold;
+  const people =
+    peoplePerRequest === 1
+      ? '1 person'
+      : `${peoplePerRequest} people: the requester and ${approvers} other approver${approvers === 1 ? '' : 's'}`;
+  return [
+    `each request needs ${people}`,
+    `each policy change needs ${threshold} of ${admins} admin${admins === 1 ? '' : 's'}`,
+    ...(allowsSelfApproval
+      ? ['with this few admins, requesters may approve their own requests; add more admins to prevent that']
+      : []),
+    ...(peoplePerRequest === admins
+      ? [
+          `no admin can be spared: if one has no working key, no request can be approved${threshold === admins ? ' and the policy cannot be changed' : ' until the others change the policy'}; list a spare key with a second --admin NAME=FILE`,
+        ]
+      : []),
+  ];
+}
 
 async function readAdmins(flags: Flags): Promise<readonly StarterAdmin[]> {
   const admins = new Map<string, StarterAdmin>();

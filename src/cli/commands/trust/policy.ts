@@ -1,28 +1,43 @@
 // `windlass trust policy`: drafts the next policy version, or signs it as an admin.
 
 import type { CloneAuthority } from '../../../app/clone/authority.ts';
-import { loadPolicyToSign, signPolicyVersion, writePolicyDraft } from '../../../app/clone/next-policy.ts';
+import {
+  loadPolicyToSign,
+  type PolicyToSign,
+  signPolicyVersion,
+  writePolicyDraft,
+} from '../../../app/clone/next-policy.ts';
+import { isPolicyPublished } from '../../../app/clone/proposed-policy.ts';
+import { toSafeLine } from '../../../core/escape-text.ts';
 import { describePolicyRule, diffPolicies, type PolicyChange } from '../../../core/trust/policy/describe-policy.ts';
-import { type PolicyVersion, policyPath } from '../../../core/trust/policy/policy-file.ts';
+import { type PolicyVersion, policyPath, readPolicy } from '../../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../../core/trust/policy/policy-signers.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import type { Command, CommandContext } from '../../command.ts';
+import { type Command, type CommandContext, type Flags, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT } from '../../exit-codes.ts';
 import type { Painter } from '../../io.ts';
 import { formatSigner, instantFlag, openCloneService, requireBranch, requireSigner } from '../../signing.ts';
 import { formatDetailRow, formatStatementResult } from '../../views/approval.ts';
+import { openTrustRemote, publishTrustChange, shortenBranch, trustPublishFlags } from './publish-trust.ts';
 
 export const policy: Command = {
   path: ['trust', 'policy'],
   summary: 'draft or sign the next policy version',
-  details: '`new` writes a draft of the next version in your clone. `sign` signs it as an admin.',
+  details:
+    '`new` writes a draft of the next version in your clone. `sign` signs it as an admin. With --push, it also finds a version that is only on the remote.',
   usage: 'new | sign [VERSION]',
-  example: 'windlass trust policy sign 2',
+  example: 'windlass trust policy sign 2 --push',
   arity: [1, 2],
   flags: {
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
-    tag: { type: 'boolean', help: "sign with a tag on the policy's commit; use it when a merge dropped the signature" },
+    tag: { type: 'boolean', help: "sign with only a tag on the policy's commit, instead of a commit and a tag" },
+    sha256: {
+      type: 'string',
+      value: 'DIGEST',
+      help: 'sign only the file whose SHA-256 starts with these 16 to 64 digits',
+    },
+    ...trustPublishFlags,
     expires: {
       type: 'string',
       value: 'WHEN',
@@ -38,7 +53,11 @@ export const policy: Command = {
 };
 
 async function draftPolicy(context: CommandContext): Promise<number> {
-  const { io, json } = context;
+  const { io, json, flags } = context;
+  const misplaced = Object.keys(trustPublishFlags)
+    .concat('sha256')
+    .find((name) => flags[name] !== undefined);
+  if (misplaced !== undefined) throw new UsageError(`--${misplaced} only applies to \`windlass trust policy sign\``);
   const service = await openCloneService(context);
   const authority = await service.readAuthority();
   const result = await writePolicyDraft(service, authority);
@@ -50,7 +69,7 @@ async function draftPolicy(context: CommandContext): Promise<number> {
       formatDetailRow('next', `edit ${path}: principals, admins, rules; leave version, previous and fleet as they are`),
       formatDetailRow(
         'then',
-        `windlass trust policy sign ${result.version}, by ${authority.policy.policy.admins.threshold} of ${authority.policy.policy.admins.members.join(', ')}`,
+        `windlass trust policy sign ${result.version}, by ${authority.policy.policy.admins.threshold} of ${authority.policy.policy.admins.members.join(', ')}; add --pr to open a pull request`,
       ),
     ].join('\n'),
   );
@@ -61,20 +80,85 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
   const { io, json, flags } = context;
   if (versionArg !== undefined && !/^[1-9][0-9]{0,5}$/.test(versionArg))
     throw new UsageError(`the policy version must be a positive whole number, not ${versionArg}`);
-  const service = await openCloneService(context);
-  const authority = await service.readAuthority();
-  const current = authority.policy;
-  const number = versionArg === undefined ? current.version + 1 : Number(versionArg);
-  const { version, isCommitted } = await loadPolicyToSign(service, authority, number);
-  const tag = flags['tag'] === true;
-  if (tag && !isCommitted) throw new UsageError('--tag needs the policy file to be committed; sign without --tag');
-  if (!tag) requireBranch(authority, 'pass --tag');
-  const signer = await requireSigner(service, authority);
+  const sha256 = readDigestFlag(flags);
+  const checkout = await openCloneService(context);
+  const expiresMs = instantFlag(flags, 'expires', checkout.nowMs());
+  const remote = await openTrustRemote(checkout, flags);
+  const remoteRefs = await remote?.fetch();
+  const toSign = await loadPolicyToSign(checkout, {
+    number: versionArg === undefined ? undefined : Number(versionArg),
+    sha256,
+    mayRenew: flags['tag'] === true || remote !== null,
+    remoteRefs,
+  });
+  const { service, authority, version, isCommitted, from } = toSign;
+  const number = version.version;
+  if (flags['tag'] === true && !isCommitted)
+    throw new UsageError('--tag needs the policy file to be committed; sign without --tag');
+  // Admins who only add tags cannot conflict on the branch.
+  const tag = isCommitted && (flags['tag'] === true || remote !== null);
+  const wantsPullRequest = flags['pr'] === true;
+  if (wantsPullRequest && from !== undefined)
+    throw new UsageError(`version ${number} is already on the remote\n  help     sign it with --push instead of --pr`);
+  const pushesBranch =
+    !tag ||
+    wantsPullRequest ||
+    (remoteRefs !== undefined &&
+      from === undefined &&
+      !(await isPolicyPublished(service, remoteRefs, authority.commit, number)));
+  const checkedOut = pushesBranch ? requireBranch(authority, 'pass --tag') : null;
+  const newBranch =
+    wantsPullRequest && checkedOut === authority.hint.ref
+      ? `trust/policy-${number}-${service.generateSuffix()}`
+      : undefined;
+  await reviewPolicy(context, toSign, tag);
 
+  const { result, details: drift } = await signPolicyVersion(toSign, { tag, branch: newBranch, expiresMs });
+  if (!json) io.print(result.oid);
+  io.log(formatStatementResult(io.stderrPainter, result).join('\n'));
+  if (result.lacks !== null) {
+    if (json) io.json({ ...result, published: false });
+    return EXIT.refused;
+  }
+  const signCommand = `windlass trust policy sign ${number} --sha256 ${version.sha256.slice(0, 16)} --push`;
+  const commit = tag ? authority.commit : result.oid;
+  const published = await publishTrustChange(context, remote, {
+    tags: [result.tag ?? result.twinTag ?? []].flat(),
+    ...(checkedOut === null ? {} : { branch: { name: newBranch ?? shortenBranch(checkedOut), commit } }),
+    base: shortenBranch(authority.hint.ref),
+    title: `Publish policy version ${number}`,
+    body: `Admins sign it in any clone with:\n\n    ${signCommand}\n\nReviews do not count as signatures. Any merge method works.`,
+  });
+  if (json) io.json({ ...result, ...published.fields });
+  if (result.inEffect)
+    io.log(`version ${number} has all signatures; it takes effect once merged into ${authority.hint.ref}`);
+  else if (drift?.reason === 'policy-unsigned')
+    io.log(`version ${number} needs ${drift.missing} more of ${drift.mayStillSign.join(', ')} to sign: ${signCommand}`);
+  return published.hasFailed ? EXIT.failed : EXIT.done;
+}
+
+function readDigestFlag(flags: Flags): string | undefined {
+  const digest = textFlag(flags, 'sha256')?.replace(/^sha256:/, '');
+  if (digest === undefined || /^[0-9a-f]{16,64}$/.test(digest)) return digest;
+  throw new UsageError(`--sha256 takes 16 to 64 lower-case hex digits, not ${digest}`);
+}
+
+/** Shows what the version changes and asks for confirmation. */
+async function reviewPolicy(
+  context: CommandContext,
+  { service, authority, version, from }: PolicyToSign,
+  isTagOnly: boolean,
+): Promise<void> {
+  const { io } = context;
+  const current = authority.policy;
+  const number = version.version;
+  const signer = await requireSigner(service, authority);
+  const warn = (message: string): void => io.log(`${io.stderrPainter.paint('yellow', 'warning')}: ${message}`);
   const changes = diffPolicies(current.policy, version.policy);
   io.log(
     [
       `${policyPath(number)}  sha256:${version.sha256}`,
+      ...(from === undefined ? [] : [formatDetailRow('from', `${from.kind} ${toSafeLine(from.name)}`)]),
       formatDetailRow('after', `version ${current.version}, sha256:${current.sha256}`),
       formatDetailRow(
         'for',
@@ -89,35 +173,19 @@ async function signPolicy(context: CommandContext, versionArg: string | undefine
       ...version.policy.rules.map((rule, index) => formatDetailRow(`rule ${index + 1}`, describePolicyRule(rule))),
     ].join('\n'),
   );
-  warnIfNotAdmin(context, authority, version, signer.signing.fingerprint, signer.principal);
+  for (const { summary, place } of readPolicy({ path: policyPath(number), bytes: version.bytes }).diagnostics)
+    warn(`${place ? `${place.file}:${place.line}: ` : ''}${summary}`);
   const { fingerprint } = signer.signing;
-  if (!tag && signer.principal !== null && fingerprint !== null) {
+  warnIfNotAdmin(context, authority, version, fingerprint, signer.principal);
+  if (!isTagOnly && signer.principal !== null && fingerprint !== null) {
     const { principals } = await loadPolicySigners(version, new Uint8Array());
     // The statement would count, but the new policy would then refuse to deploy the commit that carries it.
     if (principals.get(fingerprint) !== signer.principal)
-      io.log(
-        `${io.stderrPainter.paint('yellow', 'warning')}: version ${number} removes your key, so this commit will not be deployed if \`trust.deploy\` is head or all; pass --tag, or sign with a key that remains`,
+      warn(
+        `version ${number} removes your key, so this commit will not be deployed if \`trust.deploy\` is head or all; pass --tag, or sign with a key that remains`,
       );
   }
   await requireConfirmation(context, `Sign version ${number}?`);
-
-  const expiresMs = instantFlag(flags, 'expires', service.nowMs());
-  const { result: statement, details: after } = await signPolicyVersion(service, authority, {
-    version,
-    isCommitted,
-    tag,
-    expiresMs,
-  });
-  if (json) io.json(statement);
-  else io.print(statement.oid);
-  io.log(formatStatementResult(io.stderrPainter, statement).join('\n'));
-  if (statement.inEffect)
-    io.log(`version ${number} has all signatures; it takes effect once merged into ${authority.hint.ref}`);
-  else if (after.drift?.reason === 'policy-unsigned')
-    io.log(`version ${number} needs ${after.drift.missing} more of ${after.drift.mayStillSign.join(', ')} to sign`);
-  if (statement.lacks === null)
-    io.log(formatDetailRow('next', tag ? `git push origin refs/tags/${statement.tag}` : 'git push'));
-  return statement.lacks === null ? EXIT.done : EXIT.refused;
 }
 
 function warnIfNotAdmin(

@@ -1,0 +1,67 @@
+// Shared by `trust init` and `trust policy sign`: pushes their result, and opens a pull request for it.
+import type { CloneRemote, CloneService, PushInput } from '../../../app/clone/clone-service.ts';
+import type { CommandContext, Flag, Flags } from '../../command.ts';
+import { formatPublication, openPushRemote, publish, publishFlags, requireRemote } from '../../publish.ts';
+import { formatPullRequest, publishPullRequest } from '../../pull-request.ts';
+import { formatDetailRow } from '../../views/approval.ts';
+
+export const trustPublishFlags: Readonly<Record<string, Flag>> = {
+  ...publishFlags,
+  push: { type: 'boolean', help: 'publish the result by pushing it' },
+  pr: { type: 'boolean', help: 'push a branch and open a pull request' },
+};
+
+export const shortenBranch = (ref: string): string => ref.replace(/^refs\/heads\//, '');
+
+/** Returns the remote if --push or --pr was given, and null otherwise. */
+export const openTrustRemote = (service: CloneService, flags: Flags): Promise<CloneRemote | null> =>
+  flags['pr'] === true ? requireRemote(service, flags) : openPushRemote(service, flags);
+
+interface TrustChange extends Pick<PushInput, 'tags' | 'branch'> {
+  /** The base branch, title and description of a pull request. */
+  readonly base: string;
+  readonly title: string;
+  readonly body: string;
+}
+
+/** Also logs the outcome. `fields` are for the command's JSON output. */
+export async function publishTrustChange(
+  context: CommandContext,
+  remote: CloneRemote | null,
+  change: TrustChange,
+): Promise<{ readonly hasFailed: boolean; readonly fields: object }> {
+  const { io, flags } = context;
+  const { tags, branch, base } = change;
+  const { publication, pullRequest } =
+    flags['pr'] === true && remote !== null && branch !== undefined
+      ? await publishPullRequest(context, remote, { ...change, branch })
+      : {
+          publication: await publish(remote, { tags, ...(branch === undefined ? {} : { branch }) }),
+          pullRequest: null,
+        };
+  const lines = [...formatPublication(io.stderrPainter, publication)];
+  if (publication.state !== 'published' && branch?.name === base) {
+    const refs = ['HEAD:refs/heads/BRANCH', ...tags.map((tag) => `refs/tags/${tag}`)].join(' ');
+    lines.push(
+      formatDetailRow(
+        'or',
+        `if ${base} is protected: git push ${publication.remote} ${refs}, then open a pull request`,
+      ),
+    );
+  }
+  if (pullRequest !== null) {
+    // The usual advice is to repeat the command, but `trust init` runs only once.
+    const next = `open one from ${branch?.name} into ${base}`;
+    lines.push(
+      ...formatPullRequest(io.stderrPainter, pullRequest.state === 'failed' ? { ...pullRequest, next } : pullRequest),
+    );
+  }
+  io.log(lines.join('\n'));
+  return {
+    hasFailed: publication.state === 'failed' || pullRequest?.state === 'failed',
+    fields: {
+      published: publication.state === 'published',
+      ...(pullRequest === null ? {} : { pullRequest: pullRequest.state === 'open' ? pullRequest.url : null }),
+    },
+  };
+}
