@@ -7,6 +7,7 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   WINDLASS_FORGE: 'the kind of forge for `--pr`, if it is not detected: `github`, `gitlab`, `gitea` or `forgejo`',
   WINDLASS_FORGE_URL: "the forge's web address for `--pr`, if the remote's URL does not imply it",
   WINDLASS_STATE: 'the state directory, like `--state`',
+  WINDLASS_STATUS_KEY: 'the fingerprints of the keys that may sign the status document; overrides the pin of a clone',
   WINDLASS_OVERLAY: 'the overlay directory, like `--overlay`',
   WINDLASS_AGE_KEY: "the vault's age key; it takes precedence over a key file",
   WINDLASS_VAULT_TOKEN: 'the OpenBao or Vault token, unless `vault.tokenFile` is set',

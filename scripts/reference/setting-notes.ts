@@ -74,7 +74,13 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       repository: "the repository's path, such as `acme/fleet`; by default it is derived from the source's `url`",
       forks: 'also preview pull requests from forks',
     }),
+    ...under('sources[].status', {
+      username: 'the user that goes with `passwordFile`',
+      passwordFile: 'a file with an HTTP password or token that may push',
+      sshKeyFile: 'a private SSH key that may push',
+    }),
     ...under('sources[]', {
+      status: 'publishes the [status document](../status-document.md); `{}` pushes with the credential of the source',
       name: ['the name of the source', 'main'],
       poll: ['how often to fetch', '60s'],
       username: 'the user for HTTP authentication',

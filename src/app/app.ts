@@ -22,6 +22,8 @@ import { expose, exposeDetailed, exposeUnredacted } from './expose.ts';
 import { getHookLogs } from './hooks/logs.ts';
 import { runHooks } from './hooks/run.ts';
 import { getHookChart, listHookSequences } from './hooks/sequences.ts';
+import { inspectHost } from './published/inspect-host.ts';
+import { thenPublish } from './published/republish.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
 import { checkPullRequest } from './stacks/check.ts';
@@ -86,11 +88,11 @@ export class App {
     this.deployments = {
       plan: exposeDetailed(ctx, previewPlan),
       diff: exposeDetailed(ctx, diffStack),
-      apply: exposeDetailed(ctx, apply),
-      reconcile: exposeDetailed(ctx, reconcileNow),
+      apply: exposeDetailed(ctx, thenPublish(apply)),
+      reconcile: exposeDetailed(ctx, thenPublish(reconcileNow)),
       rollback: exposeDetailed(ctx, rollBackStack),
       previewPrune: exposeDetailed(ctx, reviewPrune),
-      prune: exposeDetailed(ctx, confirmPrune),
+      prune: exposeDetailed(ctx, thenPublish(confirmPrune)),
       resolveFiles: expose(ctx, resolveFiles),
     };
     this.hooks = {
@@ -100,20 +102,20 @@ export class App {
       logs: expose(ctx, getHookLogs),
     };
     this.backups = {
-      create: expose(ctx, backUpStack),
-      createGroup: expose(ctx, backUpGroup),
+      create: expose(ctx, thenPublish(backUpStack)),
+      createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),
       list: expose(ctx, listArchives),
       coverage: expose(ctx, listCoverage),
       show: exposeDetailed(ctx, showArchive),
-      verify: expose(ctx, verifyArchives),
-      drill: expose(ctx, drillStack),
-      prune: exposeDetailed(ctx, pruneArchives),
-      remove: expose(ctx, removeArchives),
+      verify: expose(ctx, thenPublish(verifyArchives)),
+      drill: expose(ctx, thenPublish(drillStack)),
+      prune: exposeDetailed(ctx, thenPublish(pruneArchives, { force: true })),
+      remove: expose(ctx, thenPublish(removeArchives, { force: true })),
       replicas: expose(ctx, listReplicas),
-      replicate: exposeDetailed(ctx, replicateArchives),
-      fetch: expose(ctx, fetchArchive),
+      replicate: exposeDetailed(ctx, thenPublish(replicateArchives)),
+      fetch: expose(ctx, thenPublish(fetchArchive, { force: true })),
       export: expose(ctx, exportArchiveFile),
-      import: expose(ctx, importArchiveFile),
+      import: expose(ctx, thenPublish(importArchiveFile, { force: true })),
     };
     this.requests = { list: expose(ctx, listRequests), receipt: expose(ctx, getReceipt) };
     this.trust = {
@@ -133,6 +135,7 @@ export class App {
     };
     this.system = {
       nowMs: (): number => deps.clock.nowMs(),
+      inspectHost: exposeUnredacted(ctx, inspectHost),
       controller: expose(ctx, findController),
       runController: expose(ctx, runController),
       runControllerOnce: expose(ctx, runControllerOnce),

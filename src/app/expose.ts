@@ -1,4 +1,5 @@
 // Turns use cases into service methods: supplies the context, and redacts results and progress messages.
+import { redactJson } from '../core/redact-json.ts';
 import type { OperationContext } from '../operations/context.ts';
 import type { Call, Detailed, StreamCall } from './call.ts';
 
@@ -7,9 +8,6 @@ type Redact = (text: string) => string;
 type UseCase<Args extends unknown[], Result> = (ctx: OperationContext, ...args: Args) => Result | Promise<Result>;
 
 type Method<Args extends unknown[], Result> = (...args: Args) => Promise<Result>;
-
-/** Callers branch on these fields. A secret that equals one of our own words, such as `error`, must not change them. */
-const ENUM_FIELDS = new Set(['code', 'kind', 'level', 'outcome', 'result', 'severity', 'state', 'status', 'type']);
 
 export function expose<Args extends unknown[], Result>(
   ctx: OperationContext,
@@ -52,15 +50,3 @@ function redactListeners(call: AnyCall, redact: Redact): AnyCall {
     onItem: (item) => call.onItem?.(redactJson(item, redact)),
   };
 }
-
-function redactJson<T>(value: T, redact: Redact): T {
-  if (typeof value === 'string') return redact(value) as T;
-  if (Array.isArray(value)) return value.map((item) => redactJson(item, redact)) as T;
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(
-    Object.entries(value).map(([key, item]) => [key, isEnumField(key, item) ? item : redactJson(item, redact)]),
-  ) as T;
-}
-
-const isEnumField = (key: string, value: unknown): boolean =>
-  ENUM_FIELDS.has(key) && typeof value === 'string' && /^[A-Za-z_]+$/.test(value);

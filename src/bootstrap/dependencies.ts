@@ -21,6 +21,7 @@ import type { DependencyOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
 import { openSecrets } from './secrets.ts';
 import { openConfiguredSource } from './source.ts';
+import { openStatusWriter } from './status.ts';
 import { createTrustConfig } from './trust.ts';
 
 export interface OpenDependencies extends Dependencies {
@@ -75,6 +76,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     source,
     pullRequestMirror,
     forge,
+    ...openStatusWriter(options, stateDir),
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {

@@ -17,6 +17,8 @@ export interface DependencyOptions {
   readonly access?: SourceAccess;
   /** Default: pull requests get no comments. */
   readonly forge?: ForgeSettings;
+  /** Turns on the status document. Without a credential of its own, it is pushed with `access`. */
+  readonly status?: Pick<SourceAccess, 'username' | 'passwordFile' | 'sshKeyFile'>;
   /** The engine's address. By default it is found the way the Docker CLI finds it. */
   readonly host?: string;
   /** Enables TLS for `host` with the ca.pem, cert.pem and key.pem in this directory. */

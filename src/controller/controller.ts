@@ -33,6 +33,7 @@ import type { ControllerScope } from './scope.ts';
 import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
 import { StackReconciler } from './stack-reconciler.ts';
+import { STATUS_CHECK_MS, StatusPublisher } from './status-publisher.ts';
 import { watchSchedule } from './watch/cron.ts';
 import { poll } from './watch/poll.ts';
 import { findGitDirectory, watchPushes } from './watch/push.ts';
@@ -73,6 +74,7 @@ export class Controller {
   readonly #backups: BackupSchedule;
   readonly #replication: Replication;
   readonly #drills: DrillSchedule;
+  readonly #status: StatusPublisher;
   readonly #stop = new AbortController();
   readonly #abort = new AbortController();
   readonly #stopped = new AbortController();
@@ -125,6 +127,7 @@ export class Controller {
     const emit = reporter.emit.bind(reporter);
     this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
     this.#backups = new BackupSchedule({ ctx, emit, log, signal, hint: (stack) => queue.hint(stack, 'backup') });
+    this.#status = new StatusPublisher(scope);
     this.#drills = new DrillSchedule({ ctx, emit, log, signal });
   }
 
@@ -151,7 +154,10 @@ export class Controller {
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
-      const finished = pass.run().then(async () => (await this.#createPullRequestReporter())?.run());
+      const finished = pass.run().then(async () => {
+        await this.#status.runDue();
+        await (await this.#createPullRequestReporter())?.run();
+      });
       // Other commands see a running controller, and wait for it to acknowledge their triggers.
       this.#loops.push(
         finished,
@@ -204,6 +210,7 @@ export class Controller {
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
       poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(this.#getSnapshotIfReachable())),
+      ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
       poll(clock, IMAGE_CHECK_MS, signal, () => runDueImageChecks(this.#scope, this.#getSnapshotIfReachable())),
       poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
     );

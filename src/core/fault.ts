@@ -277,6 +277,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'check that `git fetch` works here without a prompt, with an SSH agent or a credential helper, then run the command again',
   },
+  STATUS_UNKNOWN: {
+    retry: 'manual',
+    help: "run the command on the controller's host, or wait until the controller has published this",
+  },
   NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
   USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;

@@ -9,6 +9,7 @@ import type { NodePorts } from '../ports/node.ts';
 import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
+import type { StatusWriter } from '../ports/status-ref.ts';
 import type { Store } from '../ports/store.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
 import type { Envelope, Vault } from '../ports/vault.ts';
@@ -62,6 +63,8 @@ export interface Dependencies extends NodePorts {
   readonly forge: Forge | null;
   /** Only the controller's pull request reporter may use this: what it reads is not merged. */
   readonly pullRequestMirror?: PullRequestMirror;
+  /** Present if the settings turn on the status document. */
+  readonly statusWriter?: StatusWriter;
   readonly settings: Settings;
   /** Removes all known secret values from a text. Apply it to every output. */
   readonly redact: (text: string) => string;

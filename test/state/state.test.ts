@@ -47,6 +47,7 @@ const KEYS = {
     nameRecords: 'project-name/',
     pullRequests: 'pull-request/',
     pullRequestScans: 'pull-request-scan/',
+    statusPublication: 'status-publication',
     skippedRequests: 'requests-passed-over/',
     misnamedRequests: 'requests-misnamed/',
     rewrittenRequests: 'requests-rewritten/',

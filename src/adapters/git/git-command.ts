@@ -253,6 +253,24 @@ export function buildListRefsArguments(
   ];
 }
 
+/** Replaces one ref of the remote with the local ref of the same name. */
+export function buildPushArguments(
+  gitDir: string,
+  address: SourceAddress,
+  ref: string,
+  dryRun: boolean,
+): readonly string[] {
+  return [
+    ...buildNetworkArguments(gitDir, address),
+    'push',
+    '--quiet',
+    ...(dryRun ? ['--dry-run'] : []),
+    '--end-of-options',
+    addressArgument(address),
+    `+${ref}:${ref}`,
+  ];
+}
+
 function buildNetworkArguments(mirrorDir: string, address: SourceAddress): readonly string[] {
   const protocol = address.kind === 'local' ? 'file' : address.kind === 'http' ? address.scheme : address.kind;
   return [

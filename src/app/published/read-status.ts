@@ -1,4 +1,5 @@
 // Fetches and verifies the controller's status document in a clone.
+
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
 import {
@@ -10,7 +11,9 @@ import {
 } from '../../core/published/document.ts';
 import { parseStatusDocument } from '../../core/published/parse-document.ts';
 import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
+import { readPolicy } from '../../core/trust/policy/policy-file.ts';
 import type { Clone } from '../../ports/clone.ts';
+import { nullIfAbsent, POLICY_FOLDER, readTrustAtCommit } from '../clone/authority.ts';
 
 const REPLACED_HELP = 'someone with push access may have replaced it; the controller overwrites it at its next refresh';
 const HELP: Readonly<Record<Exclude<StatusUnknownReason, 'untrusted-key'>, string>> = {
@@ -50,14 +53,19 @@ async function readAndVerify(clone: Clone, nowMs: number, commit: string | null)
   const key = status.identifySigner(fetched);
   if (key === null) return unknown('bad-signature', 'its signature is invalid');
   const pinned = await status.listPinnedKeys(ref);
-  const trusted = pinned;
-  if (trusted.length > 0 && !trusted.includes(key))
-    return {
-      kind: 'unknown',
-      reason: 'untrusted-key',
-      detail: `it is signed by ${key}, but this clone trusts ${oneLine(trusted.join(', '))}`,
-      help: `it may be forged; only if windlass doctor on the controller shows the new key, run git config windlass.${ref}.key FINGERPRINT`,
-    };
+  const named = identity && commit ? await listPolicyKeys(clone, nowMs, commit) : [];
+  const refuseKey = (why: string, help: string): StatusReading => ({
+    kind: 'unknown',
+    reason: 'untrusted-key',
+    detail: oneLine(`it is signed by ${key}, but ${why}`),
+    help: `it may be forged; only if windlass doctor on the controller shows this key, ${help}`,
+  });
+  if (pinned.length > 0 && !pinned.includes(key))
+    return refuseKey(`this clone trusts ${pinned.join(', ')}`, `run git config windlass.${ref}.key FINGERPRINT`);
+  if (named === null && pinned.length === 0)
+    return refuseKey('the policy with statusKeys is not in effect in this clone', 'set WINDLASS_STATUS_KEY to it');
+  if (named?.length && !named.includes(key))
+    return refuseKey(`the policy names ${named.join(', ')}`, 'add it to statusKeys in a new policy version');
   const parsed = parseStatusDocument(fetched.bytes);
   if ('error' in parsed) return unknown('malformed', parsed.error);
   const { document } = parsed;
@@ -65,18 +73,34 @@ async function readAndVerify(clone: Clone, nowMs: number, commit: string | null)
     return unknown('other-fleet', 'it belongs to another fleet or environment');
   const seen = await status.readSequence(ref, key);
   if (document.sequence < seen) return unknown('rolled-back', 'it is older than one that this clone has already seen');
-  const isFirstUse = trusted.length === 0;
-  if (isFirstUse || document.sequence > seen) await status.remember(ref, key, document.sequence, { pin: isFirstUse });
+  // A key from the policy is pinned too, so that checking out a branch with a forged trust/ folder cannot replace it.
+  const pin = pinned.length === 0;
+  const isFirstUse = pin && named?.length === 0;
+  if (pin || document.sequence > seen) await status.remember(ref, key, document.sequence, { pin });
   const ageMs = Math.max(0, nowMs - document.publishedAtMs);
   // A date in the future would otherwise look fresh for as long as it lies ahead.
   const isStale = Math.abs(nowMs - document.publishedAtMs) > STATUS_STALE_MS;
   return { kind: 'verified', document, ageMs, isStale, key, isFirstUse };
 }
 
-async function readIdentity(clone: Clone, commit: string | null): Promise<StatusIdentity | null> {
+export async function readIdentity(clone: Clone, commit: string | null): Promise<StatusIdentity | null> {
   const file = commit === null ? null : await clone.file(commit, ANCHOR_PATH);
   if (file === null) return null;
   const parsed = readAnchorHint(file.bytes);
   if ('error' in parsed) throw new Fault('CLONE_REFUSED', `${ANCHOR_PATH}: ${parsed.error}`);
   return { fleet: parsed.hint.fleet, environment: parsed.hint.environment };
+}
+
+/**
+ * Returns the `statusKeys` of the policy in effect. Returns null if only a later version has some: its signatures may
+ * be tags that an attacker deleted, which must not bring back trust on first use.
+ */
+async function listPolicyKeys(clone: Clone, nowMs: number, commit: string): Promise<readonly string[] | null> {
+  const files = await clone.files(commit, POLICY_FOLDER);
+  const naming = files.filter(({ bytes }) => Buffer.from(bytes).includes('statusKeys'));
+  const versions = naming.flatMap((file) => readPolicy(file).version ?? []).filter(({ policy }) => policy.statusKeys);
+  if (versions.length === 0) return [];
+  const effective = (await readTrustAtCommit(clone, nowMs, commit).catch(nullIfAbsent))?.policy;
+  const isSuperseded = effective !== undefined && versions.every(({ version }) => version < effective.version);
+  return effective?.policy.statusKeys ?? (isSuperseded ? [] : null);
 }

@@ -1,13 +1,14 @@
 // Checks a pull request: its documents, its requests and its changes to trust/.
 
+import type { StatusReading } from '../../core/published/document.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Call, Detailed } from '../call.ts';
-import type { RequestRow } from '../clone/check-pull-request.ts';
 import type { CloneService } from '../clone/clone-service.ts';
 import type { TrustChanges } from '../clone/trust-changes.ts';
 import { createPlan, type PlanView } from '../deployments/plan.ts';
 import { type PlanResult, toPlanResult } from '../deployments/plan-result.ts';
+import type { CheckedRequest } from '../published/check-outcomes.ts';
 import { validateDeclarations } from './validate.ts';
 
 export interface CheckInput {
@@ -26,7 +27,7 @@ export interface PullRequestResult {
   readonly commit: string;
   readonly stacks: number;
   readonly diagnostics: readonly Diagnostic[];
-  readonly requests: readonly RequestRow[];
+  readonly requests: readonly CheckedRequest[];
   readonly trust: readonly TrustChanges[];
   readonly plan?: PlanResult;
 }
@@ -36,6 +37,8 @@ export interface PullRequestDetails {
   readonly skippedRequests: boolean;
   /** True if every change to trust/ is allowed and no new request lacks a signature. */
   readonly isAuthorised: boolean;
+  /** The controller's status document. Null if no request was evaluated. */
+  readonly reading: StatusReading | null;
 }
 
 export async function checkPullRequest(
@@ -50,7 +53,12 @@ export async function checkPullRequest(
   const trust = (await localClone?.listTrustChanges()) ?? [];
   const isTrustRefused = trust.some(({ changes }) => changes.some((change) => change.isRefused));
   // Requests are not evaluated against a policy or anchor that was changed without the required signatures.
-  const requests = ids.length > 0 && !isTrustRefused ? await evaluateCloneRequests(await openClone(), ids, trust) : [];
+  const service = ids.length > 0 && !isTrustRefused ? await openClone() : null;
+  const rows = service ? await evaluateCloneRequests(service, ids, trust) : [];
+  const { addOutcomes } = await import('../published/check-outcomes.ts');
+  const { requests = [], reading = null } = service
+    ? await addOutcomes(service.clone, rows, ctx.deps.clock.nowMs())
+    : {};
   return {
     result: {
       commit: snapshot.revision.commit,
@@ -63,7 +71,8 @@ export async function checkPullRequest(
     details: {
       view,
       skippedRequests: ids.length > 0 && isTrustRefused,
-      isAuthorised: !isTrustRefused && requests.every(isPassing),
+      isAuthorised: !isTrustRefused && rows.every(isPassing),
+      reading,
     },
   };
 }

@@ -1,4 +1,5 @@
 // Loads the settings of a command. Flags override the environment, which overrides windlass.yaml and the defaults.
+
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { durationFlag, type Flags, textFlag } from '../../cli/command.ts';
@@ -14,6 +15,7 @@ import { parseForge } from './forge.ts';
 import { parseEngine, parseNodes } from './nodes.ts';
 import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
+import { parseStatus } from './status.ts';
 import { parseTrust } from './trust.ts';
 import { parseVault } from './vault.ts';
 
@@ -48,6 +50,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...(sourceOverride === undefined || sourceOverride === declared?.url
       ? { ...parseAccess(declared), ...parseForge(declared) }
       : {}),
+    ...(sourceOverride === undefined || sourceOverride === declared?.url ? parseStatus(declared) : {}),
     ...parseEngine(textFlag(flags, 'host'), config),
     ...(settleMs === undefined ? {} : { settleMs }),
     ...(concurrency === undefined ? {} : { concurrency }),

@@ -31,6 +31,8 @@ export type EventReason =
   | 'Request'
   | 'Restored'
   | 'Resumed'
+  | 'StatusPublished'
+  | 'StatusPublishFailed'
   | 'SafetyArchive'
   | 'ScaledByHand'
   | 'SecretRemoved'

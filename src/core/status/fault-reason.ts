@@ -90,6 +90,7 @@ export const FAULT_REASONS = {
   SIGNING_FAILED: 'Failed',
   CLONE_REFUSED: 'Failed',
   REMOTE_FAILED: 'Failed',
+  STATUS_UNKNOWN: 'Failed',
   NOT_FOUND: 'Failed',
   FORGE_UNREACHABLE: 'Failed',
   FORGE_RATE_LIMITED: 'Failed',

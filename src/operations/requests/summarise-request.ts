@@ -1,4 +1,5 @@
 // Collects what approvers need to know about a request. It changes nothing, so it also serves unmerged requests.
+
 import { readManifest } from '../../core/archive/manifest.ts';
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { Fault } from '../../core/fault.ts';
@@ -7,6 +8,7 @@ import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
 import { listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -18,12 +20,14 @@ export interface SummaryInput {
   readonly id: string;
   /** The evaluation of the file at any commit. Null if the file is gone. */
   readonly evaluation: RequestEvaluation | null;
+  /** The archive store's entries, if the caller has already listed them. */
+  readonly listing?: readonly ArchiveStoreEntry[] | undefined;
 }
 
 /** The result is not redacted. An archive or engine that cannot be read becomes a warning. */
 export async function summariseRequest(
   ctx: OperationContext,
-  { id, evaluation }: SummaryInput,
+  { id, evaluation, listing }: SummaryInput,
   signal: AbortSignal,
 ): Promise<RequestSummary> {
   const { deps } = ctx;
@@ -41,7 +45,7 @@ export async function summariseRequest(
       if (isPending) warnings.add(error.message);
       return null;
     });
-  const archive = request && (await attempt(describeArchive(deps, request)));
+  const archive = request && (await attempt(describeArchive(deps, request, listing)));
   const discards =
     isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
@@ -71,7 +75,11 @@ export async function summariseRequest(
   };
 }
 
-async function describeArchive(deps: Dependencies, request: Request): Promise<RequestedArchive | null> {
+async function describeArchive(
+  deps: Dependencies,
+  request: Request,
+  listing: SummaryInput['listing'],
+): Promise<RequestedArchive | null> {
   if (request.kind === 'Purge' || request.archive === undefined) return null;
   const id = request.archive;
   const { archives } = requireArchiveTools(deps);
@@ -88,7 +96,7 @@ async function describeArchive(deps: Dependencies, request: Request): Promise<Re
   );
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
-  const sizes = (await archives.store.list()).map((entry) =>
+  const sizes = (listing ?? (await archives.store.list())).map((entry) =>
     entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0,
   );
   return {

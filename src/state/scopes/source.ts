@@ -5,6 +5,7 @@ import type { SourceSpec } from '../../ports/source.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FollowedPullRequest } from '../records/pull-request.ts';
 import type { StatementIndex } from '../records/statement-index.ts';
+import type { StatusPublication } from '../records/status-publication.ts';
 import { Repository, SingleValue } from '../repository.ts';
 
 export function defineSourceScope(store: StateStore) {
@@ -23,6 +24,7 @@ export function defineSourceScope(store: StateStore) {
     pullRequests: new Repository<FollowedPullRequest>(store, 'pull-request/'),
     /** The last commit that was searched for merged pull requests, by repository and branch. */
     pullRequestScans: new Repository<string>(store, 'pull-request-scan/'),
+    statusPublication: new SingleValue<StatusPublication>(store, 'status-publication'),
 
     // What the last warning about the files in requests/ covered, so that it is not repeated on every poll.
     skippedRequests: new Repository<number>(store, 'requests-passed-over/'),

@@ -27,8 +27,7 @@ export function createStatusReader({ folder, run, env }: StatusReaderOptions): S
 
   async function findRemote(): Promise<string | null> {
     const remotes = (await git.run(['remote'])).stdout.split('\n').filter((name) => name !== '');
-    // In a fork, `upstream` is the repository that the controller watches.
-    return ['upstream', 'origin'].find((name) => remotes.includes(name)) ?? remotes[0] ?? null;
+    return remotes.includes('origin') ? 'origin' : (remotes[0] ?? null);
   }
 
   /** Returns null after a successful fetch. */

@@ -7,6 +7,7 @@ import { checkBackups } from './backup-check.ts';
 import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkForge } from './forge-check.ts';
+import { checkStatus } from './status-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -35,6 +36,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   );
   await check('vault', '', () => doctorChecks.vault(ctx));
   await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(ctx, tip));
+  if (ctx.deps.statusWriter) results.push(await checkStatus(ctx.deps, ctx.deps.statusWriter, signal));
   for (const target of listStores(ctx))
     await check(target.name, '', () =>
       doctorChecks.store(target, () => new ArchiveCatalog(ctx.deps, target.replica).list()),

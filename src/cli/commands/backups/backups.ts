@@ -7,8 +7,9 @@ import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, type Flag, textFlag } from '../../command.ts';
+import { type Command, type CommandContext, type Flag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { findPublishedArchives, PUBLISHED_FLAG } from '../../published.ts';
 import { withTransferLine } from '../../transfer-line.ts';
 import { formatElapsed } from '../../views/status.ts';
 import { formatTable } from '../../views/table.ts';
@@ -52,19 +53,17 @@ export const STORE_FLAG: Flag = {
 export const list: Command = {
   path: ['backups', 'list'],
   summary: 'list archives, newest first',
+  details: 'In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
-  flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, openApp }) {
-    const app = await openApp('state');
+  flags: { store: STORE_FLAG, published: PUBLISHED_FLAG },
+  async run(context) {
+    const { io, json, args } = context;
     const [stack] = args;
-    const store = textFlag(flags, 'store');
-    const archives = await app.backups.list({ store, stack });
-    const replicas = store === undefined ? await app.backups.replicas() : [];
-    const nowMs = app.system.nowMs();
+    const { archives, replicas, nowMs, emptyMessage } = await findArchives(context, stack);
     if (json) io.json(archives);
-    else if (archives.length === 0) io.log('no archives found');
+    else if (archives.length === 0) io.log(emptyMessage);
     else
       io.print(
         formatTable(
@@ -102,6 +101,28 @@ export const list: Command = {
       : EXIT.done;
   },
 };
+
+/** Reads the local store, or the status document on a machine that has no archives of its own. */
+async function findArchives(context: CommandContext, stack: string | undefined) {
+  const { flags, openApp } = context;
+  const store = textFlag(flags, 'store');
+  if (store !== undefined && flags['published'])
+    throw new UsageError('--published lists only the main store; omit --store');
+  const published = store === undefined ? await findPublishedArchives(context) : null;
+  if (published?.archives) {
+    const archives = published.archives.filter(
+      (entry) => stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && entry.stack === stack),
+    );
+    return { archives, replicas: [], nowMs: Date.now(), emptyMessage: 'the status document lists no archives' };
+  }
+  const app = await openApp('state');
+  return {
+    archives: await app.backups.list({ store, stack }),
+    replicas: store === undefined ? await app.backups.replicas() : [],
+    nowMs: app.system.nowMs(),
+    emptyMessage: published ? 'no controller has used this state directory' : 'no archives found',
+  };
+}
 
 function formatArchiveRow(archive: ArchiveSummary, nowMs: number): readonly string[] {
   const { readAtMs, verifiedAtMs, damagedAtMs, durationMs } = archive;

@@ -10,6 +10,7 @@ import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatPlan } from '../../views/plan.ts';
+import { formatStatusReading } from '../../views/published-status.ts';
 
 export const command: Command = {
   path: ['check'],
@@ -40,6 +41,7 @@ export const command: Command = {
     const { diagnostics, requests: rows, trust } = result;
     const { view } = details;
     const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
+    for (const line of details.reading ? formatStatusReading(details.reading) : []) io.log(line);
     if (json) io.json(result);
     else {
       for (const diagnostic of sortDiagnosticsByPosition(diagnostics))

@@ -3,12 +3,15 @@
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { PUBLISHED_FLAG } from '../../published.ts';
 import { formatRequest, formatRequestTable } from '../../views/request.ts';
+import { showPublishedRequests } from './list-published.ts';
 
 export const command: Command = {
   path: ['requests'],
   summary: 'list requests or show the state of one',
-  details: 'With an ID, shows who has signed and why the request is pending.',
+  details:
+    'With an ID, shows who has signed and why the request is pending. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[ID]',
   example: 'windlass requests purge-shop-2026-12-01-1f2e',
   arity: [0, 1],
@@ -17,11 +20,15 @@ export const command: Command = {
       type: 'boolean',
       help: "print an executed request's audit record as JSON: request, statements, policy, tip and outcome",
     },
+    published: PUBLISHED_FLAG,
   },
-  async run({ io, json, flags, args, openApp }) {
+  async run(context) {
+    const { io, json, flags, args, openApp } = context;
     const [id] = args;
-    if (flags['receipt'] === true) {
-      if (id === undefined) throw new UsageError('--receipt requires a request ID');
+    if (flags['receipt'] === true && id === undefined) throw new UsageError('--receipt requires a request ID');
+    const exitCode = await showPublishedRequests(context, id);
+    if (exitCode !== null) return exitCode;
+    if (flags['receipt'] === true && id !== undefined) {
       io.json(await (await openApp('state')).requests.receipt({ id }));
       return EXIT.done;
     }

@@ -18,6 +18,15 @@ const Forge = Type.Object(
   { ...strict, description: 'the server on whose pull requests the controller reports' },
 );
 
+const Status = Type.Object(
+  {
+    username: Type.Optional(Type.String({ minLength: 1 })),
+    passwordFile: Type.Optional(Path),
+    sshKeyFile: Type.Optional(Path),
+  },
+  { ...strict, description: 'a map with the credential that pushes the status document; `{}` uses that of the source' },
+);
+
 const Source = Type.Object(
   {
     name: Type.Optional(Name),
@@ -39,6 +48,7 @@ const Source = Type.Object(
     knownHostsFile: Type.Optional(Path),
     caFile: Type.Optional(Path),
     forge: Type.Optional(Forge),
+    status: Type.Optional(Status),
   },
   { ...strict, description: 'a repository to watch' },
 );

@@ -112,6 +112,20 @@ export const Policy = Type.Object(
       { members: principalList('the principals who may sign new policy versions'), threshold: Threshold },
       { ...strict, description: 'the administrators of the policy and the number of signatures that a change needs' },
     ),
+    statusKeys: Type.Optional(
+      Type.Array(
+        Type.String({
+          pattern: '^SHA256:[A-Za-z0-9+/]{43}$',
+          description: 'the fingerprint that `windlass doctor` shows, such as SHA256:…',
+        }),
+        {
+          minItems: 1,
+          maxItems: 20,
+          uniqueItems: true,
+          description: 'the controller keys that may sign the status document',
+        },
+      ),
+    ),
     rules: Type.Array(Rule, {
       maxItems: 500,
       description:

@@ -35,7 +35,12 @@ export function describePrincipalKeys(policy: Policy, principal: string): readon
 
 /** Lists the changes in file order. The list is empty if only comments differ. */
 export function diffPolicies(before: Policy, after: Policy): readonly PolicyChange[] {
-  return [...diffPrincipals(before, after), ...diffAdmins(before, after), ...diffRules(before, after)];
+  return [
+    ...diffPrincipals(before, after),
+    ...diffAdmins(before, after),
+    ...diffStatusKeys(before, after),
+    ...diffRules(before, after),
+  ];
 }
 
 function diffPrincipals(before: Policy, after: Policy): PolicyChange[] {
@@ -59,6 +64,13 @@ function diffAdmins({ admins: before }: Policy, { admins: after }: Policy): Poli
     ...(before.threshold === after.threshold
       ? []
       : [{ sign: '~' as const, text: `admin threshold: ${before.threshold} → ${after.threshold}` }]),
+  ];
+}
+
+function diffStatusKeys({ statusKeys: before = [] }: Policy, { statusKeys: after = [] }: Policy): PolicyChange[] {
+  return [
+    ...findAdded(before, after).map((key) => ({ sign: '+' as const, text: `status key ${key}` })),
+    ...findAdded(after, before).map((key) => ({ sign: '-' as const, text: `status key ${key}` })),
   ];
 }
 

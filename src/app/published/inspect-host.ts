@@ -1,0 +1,24 @@
+// Tells the controller's host from a machine that only has a clone.
+import type { OperationContext } from '../../operations/context.ts';
+
+export interface HostFacts {
+  /** Whether a controller or a deploy has ever accepted a commit in this state directory. */
+  readonly isUsed: boolean;
+  readonly hasSource: boolean;
+  /** The fleet of the configured trust anchor, or null. */
+  readonly fleet: string | null;
+  /** Whether the settings name an archive store outside of the state directory, which a new host can already list. */
+  readonly hasExternalArchives: boolean;
+}
+
+export function inspectHost({ deps }: OperationContext): HostFacts {
+  const { state, trust, archives, settings } = deps;
+  const isUsed = state.source.lastSpec.get() !== null || (trust?.ledger?.beginning() ?? null) !== null;
+  const isInside = archives?.directory?.startsWith(`${settings.stateDir}/`) ?? false;
+  return {
+    isUsed,
+    hasSource: deps.source.spec.url !== '',
+    fleet: trust?.anchor?.fleetId ?? null,
+    hasExternalArchives: archives !== null && !isInside,
+  };
+}

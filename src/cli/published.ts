@@ -1,0 +1,69 @@
+// Decides whether a command answers from this machine's state or from the controller's status document.
+import type { CloneService } from '../app/clone/clone-service.ts';
+import type { HostFacts } from '../app/published/inspect-host.ts';
+import { Fault } from '../core/fault.ts';
+import type { PublishedArchive, StatusReading } from '../core/published/document.ts';
+import type { CommandContext, Flag } from './command.ts';
+import { openCloneService, tryOpenCloneService } from './signing.ts';
+import { formatStatusReading } from './views/published-status.ts';
+
+export const PUBLISHED_FLAG: Flag = {
+  type: 'boolean',
+  help: "read the controller's status document, even if this machine has state of its own",
+};
+
+export interface PublishedLookup {
+  readonly clone: CloneService['clone'];
+  readonly reading: StatusReading;
+  /** Null with --published. */
+  readonly host: HostFacts | null;
+}
+
+/** Whether the user pointed the command at a state directory or a repository. */
+const isConfigured = ({ flags }: CommandContext, host: HostFacts): boolean =>
+  host.hasSource || flags['state'] !== undefined || Boolean(process.env['WINDLASS_STATE']);
+
+/** Reads the document and logs its age or its problem. Returns null if this machine's own state applies. */
+export async function lookUpPublished(
+  context: CommandContext,
+  hasOwnAnswer: (host: HostFacts) => boolean | Promise<boolean>,
+): Promise<PublishedLookup | null> {
+  const host = context.flags['published'] ? null : await (await context.openApp('state')).system.inspectHost();
+  if (host && (!context.clone || (await hasOwnAnswer(host)))) return null;
+  const service = host ? await tryOpenCloneService(context) : await openCloneService(context);
+  if (service === null) return null;
+  const { clone } = service;
+  const { readIdentity, readPublishedStatus } = await import('../app/published/read-status.ts');
+  if (host && isConfigured(context, host)) {
+    // The working directory may be in a repository that has nothing to do with the configured one.
+    const identity = await readIdentity(clone, (await clone.head()).commit);
+    if (identity === null || (host.fleet !== null && host.fleet !== identity.fleet)) return null;
+  }
+  const reading = await readPublishedStatus(clone, Date.now());
+  for (const line of formatStatusReading(reading)) context.io.log(line);
+  return { clone, reading, host };
+}
+
+/**
+ * Returns null if the local store applies. `archives` is null if there is no document, but the user named a state
+ * directory to list. Otherwise a missing list throws STATUS_UNKNOWN.
+ */
+export async function findPublishedArchives(
+  context: CommandContext,
+): Promise<{ readonly archives: readonly PublishedArchive[] | null } | null> {
+  const lookup = await lookUpPublished(
+    context,
+    async ({ isUsed, hasExternalArchives }) =>
+      isUsed || hasExternalArchives || (await (await context.openApp('state')).backups.list({})).length > 0,
+  );
+  if (lookup === null) return null;
+  const { reading, host } = lookup;
+  if (reading.kind === 'verified' && reading.document.archives) return { archives: reading.document.archives };
+  if (reading.kind === 'unknown' && host && isConfigured(context, host)) return { archives: null };
+  throw createUnknownFault("the controller's archives are unknown", reading);
+}
+
+export const createUnknownFault = (message: string, reading: StatusReading): Fault =>
+  new Fault('STATUS_UNKNOWN', message, {
+    data: { reason: reading.kind === 'unknown' ? reading.reason : 'not-listed' },
+  });

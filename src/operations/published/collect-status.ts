@@ -1,0 +1,119 @@
+// Collects the content of the status document from the controller's state, without fetching.
+import { describeUncoveredData } from '../../core/archive/partial.ts';
+import { Fault } from '../../core/fault.ts';
+import type { PublishedArchive, StatusContent, StatusIdentity } from '../../core/published/document.ts';
+import { redactJson } from '../../core/redact-json.ts';
+import { isReachable, isTerminal } from '../../core/request/lifecycle.ts';
+import type { RequestSummary } from '../../core/request/summary.ts';
+import { ArchiveCatalog } from '../archive/catalog.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isTemporaryStack } from '../reconcile/request-stacks.ts';
+import { summariseRequest } from '../requests/summarise-request.ts';
+import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
+
+/** Each summary reads an archive and can measure volumes. */
+const MAX_REQUESTS = 200;
+/** Anyone who can push can add unsigned requests, which must not crowd out the others. */
+const MAX_UNSIGNED_REQUESTS = 20;
+/** Only this many partial archives name their omissions, because each needs its manifest read. */
+const MAX_EXPLAINED_ARCHIVES = 50;
+
+type Attempt = <T>(subject: string, read: () => Promise<T>) => Promise<T | null>;
+
+export function getStatusIdentity({ trust }: Dependencies): StatusIdentity | null {
+  return trust?.anchor ? { fleet: trust.anchor.fleetId, environment: trust.anchor.environment } : null;
+}
+
+/** The result is redacted. A part that cannot be read is named in `problems`. */
+export async function collectStatus(
+  ctx: OperationContext,
+  commit: string,
+  signal: AbortSignal,
+): Promise<StatusContent> {
+  const { deps } = ctx;
+  const problems: string[] = [];
+  const attempt: Attempt = (subject, read) =>
+    read().catch((error: unknown) => {
+      if (!(error instanceof Fault) || signal.aborted) throw error;
+      problems.push(`cannot read ${subject}: ${error.message.slice(0, 500)}`);
+      return null;
+    });
+  const fleet = (await attempt('the stacks', () => ctx.reader.read(commit)))?.fleet;
+  const deployed = deps.store.allApplied().filter((applied) => !isTemporaryStack(deps.state, applied));
+  const declared = fleet ? [...fleet.stacks.keys(), ...fleet.broken.keys()] : [];
+  const stacks = [...new Set([...declared, ...deployed.map(({ stack }) => stack)])].sort();
+  const archives = await attempt('the archives', () => listArchives(deps));
+  const { requests, omitted } = await listRequests(ctx, { commit, archives, attempt, signal });
+  const receipts = (deps.trust?.ledger?.receipts() ?? []).toSorted((a, b) => b.claimedAtMs - a.claimedAtMs);
+  const content = {
+    stacks,
+    archives,
+    requests,
+    receipts: receipts.slice(0, MAX_REQUESTS),
+    omitted: { archives: 0, requests: omitted, receipts: Math.max(0, receipts.length - MAX_REQUESTS) },
+    problems,
+  };
+  // Clones look entries up by these names and by digests, so a secret that happens to occur in one must not alter it.
+  const names = new Set([...stacks, ...requests.map(({ id }) => id)]);
+  const digests = new Set([
+    ...(archives ?? []).flatMap((entry) => [
+      entry.id,
+      ...(entry.kind === 'group' ? entry.members.map(({ archive }) => archive) : []),
+    ]),
+    ...requests.flatMap(({ subject, archive }) => [subject, archive?.id]),
+  ]);
+  const redact = (text: string): string => (names.has(text) || digests.has(text) ? text : deps.redact(text));
+  return { identity: getStatusIdentity(deps), commit, ...redactJson(content, redact) };
+}
+
+async function listArchives(deps: Dependencies): Promise<readonly PublishedArchive[]> {
+  const catalog = new ArchiveCatalog(deps);
+  const archives: PublishedArchive[] = [];
+  let explained = 0;
+  for (const { listed, ...facts } of await catalog.list()) {
+    const isExplained = listed.kind === 'archive' && listed.partial && ++explained <= MAX_EXPLAINED_ARCHIVES;
+    const shown = isExplained ? await catalog.show(listed.id).catch(() => null) : null;
+    const coverage = shown?.read.kind === 'archive' ? { uncovered: describeUncoveredData(shown.read.manifest) } : {};
+    archives.push({ ...listed, ...facts, ...coverage });
+  }
+  return archives;
+}
+
+interface RequestListInput {
+  readonly commit: string;
+  readonly archives: readonly PublishedArchive[] | null;
+  readonly attempt: Attempt;
+  readonly signal: AbortSignal;
+}
+
+async function listRequests(
+  ctx: OperationContext,
+  { commit, archives, attempt, signal }: RequestListInput,
+): Promise<{ readonly requests: readonly RequestSummary[]; readonly omitted: number }> {
+  const ledger = ctx.deps.trust?.ledger;
+  if (!ledger) return { requests: [], omitted: 0 };
+  const trust = await attempt('the pending requests', () => loadTrustSnapshot(ctx.deps, commit));
+  const evaluations = new Map(trust?.requests.map(({ id, evaluation }) => [id, evaluation]));
+  // Without its evaluation, a pending request would look as if its file had been removed.
+  const stored = ledger.snapshots().filter(({ state }) => trust !== null || !isReachable(state, 'scheduled'));
+  const snapshots = new Map(stored.map((snapshot) => [snapshot.id, snapshot]));
+  const candidates = [...new Set([...snapshots.keys(), ...evaluations.keys()])].map((id) => {
+    const snapshot = snapshots.get(id);
+    const evaluation = evaluations.get(id) ?? null;
+    const isClaimed = ledger.findClaim(id) !== null;
+    const isFinished = snapshot !== undefined && isTerminal(snapshot.state);
+    const isUnsigned = !isClaimed && evaluation !== null && evaluation.requester === null;
+    const isOpen = !isFinished && (isClaimed || evaluation !== null);
+    return { id, evaluation, isUnsigned, isOpen, sinceMs: snapshot?.sinceMs ?? Number.MAX_SAFE_INTEGER };
+  });
+  candidates.sort((a, b) => Number(b.isOpen) - Number(a.isOpen) || b.sinceMs - a.sinceMs);
+  let unsigned = 0;
+  const selected = candidates.filter(({ isUnsigned }) => !isUnsigned || ++unsigned <= MAX_UNSIGNED_REQUESTS);
+  const requests: RequestSummary[] = [];
+  for (const { id, evaluation } of selected.slice(0, MAX_REQUESTS)) {
+    signal.throwIfAborted();
+    requests.push(await summariseRequest(ctx, { id, evaluation, listing: archives ?? undefined }, signal));
+  }
+  return { requests, omitted: candidates.length - requests.length + (trust?.skippedCount ?? 0) };
+}
