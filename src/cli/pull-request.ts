@@ -8,8 +8,6 @@ import type { Painter } from './io.ts';
 import { type Publication, publish } from './publish.ts';
 import { formatDetailRow } from './views/approval.ts';
 
-const TOKEN_VARIABLES = { github: 'GH_TOKEN', gitlab: 'GITLAB_TOKEN', gitea: 'GITEA_TOKEN', forgejo: 'GITEA_TOKEN' };
-
 export interface PullRequestInput {
   readonly tags: readonly string[];
   /** `commit` is null if the remote's branch is already up to date. */
@@ -53,7 +51,7 @@ export async function publishPullRequest(
     const url = usesPushOptions
       ? /https?:\/\/\S+\/merge_requests\/\d+/.exec(publication.log.join('\n'))?.[0]
       : undefined;
-    const why = `no token for this host in ${TOKEN_VARIABLES[connection.kind]} or git's credential helper`;
+    const why = 'no token found for this host; set WINDLASS_FORGE_TOKEN and run the same command again';
     return { publication, pullRequest: url === undefined ? { state: 'manual', why, next } : { state: 'open', url } };
   }
   const created = await connection.forge

@@ -24,6 +24,7 @@ export interface TerminalOptions {
   readonly stop?: AbortSignal;
   readonly bundled?: Readonly<Record<string, string>>;
   readonly clone?: CliOptions['clone'];
+  readonly connectForge?: CliOptions['connectForge'];
 }
 
 class Sink extends PassThrough {
@@ -71,6 +72,7 @@ export async function windlass(
     },
     bundled: async () => options.bundled ?? {},
     ...(options.clone ? { clone: options.clone } : {}),
+    connectForge: options.connectForge,
     stop: options.stop ?? new AbortController().signal,
     forceStop: new AbortController().signal,
   });

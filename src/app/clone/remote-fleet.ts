@@ -68,7 +68,7 @@ async function findTrackedBranch(clone: Clone, branches: readonly RemoteRef[]): 
 /** Lists every different file with this ID: on branches, in pull requests, under its request tags and at HEAD. */
 export async function findRequestVersions(
   local: CloneService,
-  { remote, refs, branch }: RemoteFleet,
+  { remote, refs, branch, service }: RemoteFleet,
   id: string,
 ): Promise<readonly RequestVersion[]> {
   const select = (matches: (ref: RemoteRef) => boolean, describe: (name: string) => string) =>
@@ -94,10 +94,11 @@ export async function findRequestVersions(
     holders.map(({ commit }) => commit),
     path,
   );
+  const [lastChange] = await service.clone.listFileCommits(path);
   const versions: RequestVersion[] = [];
   for (const blob of [...new Set(blobs)].filter((oid) => oid !== null).slice(0, MAX_VERSIONS)) {
     const same = holders.filter((_, index) => blobs[index] === blob);
-    const commits = [...new Set(same.map(({ commit }) => commit))];
+    const commits = await preferDescendant(local.clone, [...new Set(same.map(({ commit }) => commit))], lastChange);
     const file = await local.clone.file(commits[0]!, path);
     if (file === null) continue;
     versions.push({
@@ -109,6 +110,18 @@ export async function findRequestVersions(
     });
   }
   return versions;
+}
+
+/** After a removal on the tracked branch, a signature counts only on a commit that follows it. */
+async function preferDescendant(
+  clone: Clone,
+  commits: readonly string[],
+  change: string | undefined,
+): Promise<readonly string[]> {
+  if (change === undefined) return commits;
+  for (const commit of commits)
+    if (await clone.descends(commit, change)) return [commit, ...commits.filter((other) => other !== commit)];
+  return commits;
 }
 
 /** Lists the IDs on the tracked branch and in request tags. */

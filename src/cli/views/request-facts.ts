@@ -78,7 +78,9 @@ export function describePublishedRequest(
       ...(archive === null ? [] : formatArchiveFacts(archive, nowMs)),
     ],
     losses: (summary?.discards ?? []).map(formatDiscard),
-    warnings: summary?.warnings ?? (isMissing ? [`the controller lists no readable archive ${archiveId}`] : []),
+    warnings: summary?.isFinished
+      ? [`the controller reports this request as ${summary.state}; a signature changes nothing`]
+      : (summary?.warnings ?? (isMissing ? [`the controller lists no readable archive ${archiveId}`] : [])),
   };
 }
 
