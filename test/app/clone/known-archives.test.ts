@@ -1,0 +1,70 @@
+// Tests how the archive of a new request is resolved from a controller's list.
+import { describe, expect, it } from 'vitest';
+import { type ControllerInventory, findArchive, findLatestArchive } from '../../../src/app/clone/known-archives.ts';
+import type { PublishedArchive } from '../../../src/core/published/document.ts';
+import { UsageError } from '../../../src/core/usage-error.ts';
+
+const facts = { readAtMs: null, verifiedAtMs: null, damagedAtMs: null, durationMs: null, replicas: [], wasOf: null };
+const toId = (start: string): string => start.padEnd(64, start.at(-1));
+const archive = (start: string, madeAtMs: number, overrides: object = {}): PublishedArchive => ({
+  ...facts,
+  kind: 'archive',
+  id: toId(start),
+  stack: 'shop',
+  group: null,
+  purpose: 'backup',
+  madeAtMs,
+  sizeBytes: 1,
+  blobs: 1,
+  ...overrides,
+});
+const members = [
+  { stack: 'shop', archive: toId('b') },
+  { stack: 'blog', archive: toId('e') },
+];
+const inventory: ControllerInventory = {
+  origin: 'the status document',
+  stacks: ['shop', 'blog'],
+  isComplete: true,
+  archives: [
+    archive('aaaaaaaa1', 1),
+    archive('aaaaaaaa2', 2),
+    archive('b', 3),
+    archive('c', 4, { purpose: 'safety' }),
+    archive('d', 5, { damagedAtMs: 6 }),
+    archive('e', 6, { stack: 'blog' }),
+    { ...facts, kind: 'group', id: toId('f'), group: 'all', madeAtMs: 7, members },
+  ],
+};
+const shop = { stacks: ['shop'], acceptsGroup: false };
+
+describe('the archive of a new request', () => {
+  it('is, for latest, the newest backup of the stack that is neither damaged nor a safety archive', () => {
+    expect(findLatestArchive(inventory, shop).id).toBe(toId('b'));
+    expect(findLatestArchive(inventory, { stacks: ['blog', 'shop'], acceptsGroup: true }).id).toBe(toId('f'));
+    expect(() => findLatestArchive(inventory, { ...shop, stacks: ['wiki'] })).toThrow(UsageError);
+    expect(() => findLatestArchive(null, shop)).toThrow(UsageError);
+  });
+
+  it('may be named by a unique prefix', () => {
+    expect(findArchive(inventory, 'aaaaaaaa2', shop, false)?.id).toBe(toId('aaaaaaaa2'));
+    expect(findArchive(inventory, 'cccccccc', shop, false)?.id).toBe(toId('c'));
+  });
+
+  it.each([
+    ['an ambiguous prefix', 'aaaaaaaa'],
+    ['too few digits', 'bbbb'],
+    ['an unlisted prefix', '99999999'],
+    ["another stack's archive", toId('e')],
+    ['a group archive', toId('f')],
+  ])('is refused for %s, even with --allow-unknown', (_, id) => {
+    expect(() => findArchive(inventory, id, shop, true)).toThrow(UsageError);
+  });
+
+  it('may be an unlisted full ID only if the list proves nothing, or with --allow-unknown', () => {
+    expect(() => findArchive(inventory, toId('9'), shop, false)).toThrow(UsageError);
+    expect(findArchive(inventory, toId('9'), shop, true)).toBeNull();
+    expect(findArchive({ ...inventory, isComplete: false }, toId('9'), shop, false)).toBeNull();
+    expect(findArchive(null, toId('9'), shop, false)).toBeNull();
+  });
+});
