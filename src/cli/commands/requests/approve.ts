@@ -138,7 +138,10 @@ async function signStatement(context: CommandContext, action: RequestAction): Pr
     ].join('\n'),
   );
   // A clone cannot tell which of two identical request files already ran, so signing is blocked until one is removed.
-  const isBlocked = before.isFinal || before.reason === 'request-copied';
+  const isBlocked =
+    before.isFinal ||
+    before.reason === 'request-copied' ||
+    (action === 'approve' && before.reason === 'request-cancelled');
   if ((action === 'approve' || action === 'request') && isBlocked) {
     io.log(
       [
