@@ -49,7 +49,7 @@ export async function connectForge(remoteUrl: string, options: ConnectOptions): 
   if (!address) return null;
   const webUrl = `${address.url}/${address.repository}`;
   const token =
-    listTokenVariables(address)
+    listTokenVariables(address, options.env)
       .map((name) => options.env[name]?.trim())
       .find(Boolean) ||
     readUrlToken(remoteUrl, address) ||
@@ -81,16 +81,21 @@ async function locateForge(remoteUrl: string, options: TransportOptions): Promis
   return 'problem' in address ? null : address;
 }
 
-/** These are the variables of each forge's own CLI. A token for github.com is never sent to another server. */
-function listTokenVariables({ kind, url }: ForgeAddress): readonly string[] {
-  const isPublic = findPublicForgeKind(url) !== null;
-  const variables = {
-    github: isPublic ? ['GH_TOKEN', 'GITHUB_TOKEN'] : ['GH_ENTERPRISE_TOKEN', 'GITHUB_ENTERPRISE_TOKEN'],
-    gitlab: ['GITLAB_TOKEN'],
-    gitea: ['GITEA_TOKEN', 'FORGEJO_TOKEN'],
-    forgejo: ['FORGEJO_TOKEN', 'GITEA_TOKEN'],
+/** These are the variables of each forge's own CLI. A token that is meant for another server is left out. */
+function listTokenVariables({ kind, url }: ForgeAddress, env: TransportOptions['env']): readonly string[] {
+  const isForThisHost = (...hostVariables: string[]): boolean => {
+    const host = hostVariables.map((name) => env[name]).find(Boolean);
+    if (!host) return true;
+    return URL.parse(host.includes('://') ? host : `https://${host}`)?.hostname === new URL(url).hostname;
   };
-  return ['WINDLASS_FORGE_TOKEN', ...variables[kind]];
+  const names = ['WINDLASS_FORGE_TOKEN'];
+  if (kind === 'github') {
+    if (findPublicForgeKind(url) !== null) names.push('GH_TOKEN', 'GITHUB_TOKEN');
+    else if (isForThisHost('GH_HOST')) names.push('GH_ENTERPRISE_TOKEN', 'GITHUB_ENTERPRISE_TOKEN');
+  } else if (kind === 'gitlab') {
+    if (isForThisHost('GITLAB_HOST', 'GL_HOST')) names.push('GITLAB_TOKEN');
+  } else if (isForThisHost('GITEA_SERVER_URL', 'GITEA_INSTANCE_URL')) names.push('GITEA_TOKEN', 'FORGEJO_TOKEN');
+  return names;
 }
 
 /** Returns the password in `https://user:token@host/…` if that host is the forge, or else ''. */

@@ -42,6 +42,9 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   const isHttps = url.protocol === 'https:';
   const trust = isHttps ? await loadTrust(options) : {};
   const proxyEnv = readProxyVariables(options.env);
+  // Node.js would ignore another kind of proxy and connect directly.
+  if (!/^$|^https?:/.test(isHttps ? proxyEnv.https_proxy : proxyEnv.http_proxy) && !isExempt(url, proxyEnv.no_proxy))
+    throw unreachable('can be reached only through an HTTP proxy; set https_proxy to one, or add the host to no_proxy');
   const deadline = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const abort = signal ? AbortSignal.any([signal, deadline]) : deadline;
   const headers = {
@@ -60,7 +63,7 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
       abort.addEventListener('abort', () => reject(abort.reason), { once: true });
       (isHttps ? requestHttps : requestHttp)(url, { method, headers, agent, signal: abort, ...trust }, resolve)
         .on('error', reject)
-        .end(body === undefined ? undefined : JSON.stringify(body));
+        .end(body === undefined ? undefined : toAsciiJson(body));
     });
     for await (const chunk of response as AsyncIterable<Buffer>) {
       size += chunk.length;
@@ -80,6 +83,14 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   }
 }
 
+/** Gitea 1.25 corrupts a multi-byte character that falls on a boundary of its read buffer. */
+function toAsciiJson(value: unknown): string {
+  return JSON.stringify(value).replace(
+    /[\u0080-\uffff]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
 async function loadTrust({ caFile, env }: TransportOptions): Promise<{ secureContext: SecureContext }> {
   const file = caFile || env['GIT_SSL_CAINFO'] || env['SSL_CERT_FILE'];
   if (file) return { secureContext: createSecureContext({ ca: await readCaFile(file) }) };
@@ -89,7 +100,7 @@ async function loadTrust({ caFile, env }: TransportOptions): Promise<{ secureCon
 }
 
 /** Reads the variables as git does: `all_proxy` is the fallback, and a proxy without a scheme uses HTTP. */
-function readProxyVariables(env: TransportOptions['env']): Record<string, string> {
+function readProxyVariables(env: TransportOptions['env']): Record<'http_proxy' | 'https_proxy' | 'no_proxy', string> {
   const fallback = env['all_proxy'] || env['ALL_PROXY'] || '';
   const withScheme = (proxy: string): string => (proxy === '' || proxy.includes('://') ? proxy : `http://${proxy}`);
   return {
@@ -97,4 +108,9 @@ function readProxyVariables(env: TransportOptions['env']): Record<string, string
     https_proxy: withScheme(env['https_proxy'] || env['HTTPS_PROXY'] || fallback),
     no_proxy: env['no_proxy'] || env['NO_PROXY'] || '',
   };
+}
+
+function isExempt({ hostname }: URL, noProxy: string): boolean {
+  const domains = noProxy.split(',').map((entry) => entry.trim().replace(/^\./, ''));
+  return domains.some((domain) => domain === '*' || `.${hostname}`.endsWith(`.${domain}`));
 }

@@ -188,6 +188,9 @@ it('trusts a private CA only if it is given, and uses the proxy variables', asyn
   });
   await list({ caFile, env: { https_proxy: proxy.url, no_proxy: '127.0.0.1' } });
   expect(tunnels).toEqual([]);
+  const socks = { all_proxy: proxy.url.replace('http', 'socks5') };
+  await expect(list({ caFile, env: socks })).rejects.toMatchObject({ code: 'FORGE_UNREACHABLE' });
+  expect(await list({ caFile, env: { ...socks, no_proxy: '127.0.0.1' } })).toEqual([]);
   expect(await list({ caFile, env: { ALL_PROXY: new URL(proxy.url).host } })).toEqual([]);
   expect(tunnels).toEqual([new URL(server.url).host]);
 });

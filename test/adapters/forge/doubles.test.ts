@@ -53,6 +53,12 @@ describe.each([
     expect(await connection?.forge?.checkAccess()).toMatchObject({ user: 'bot' });
   });
 
+  it('gets no token that is set for another host', async () => {
+    const env = (host: string) => ({ [variable]: 'token-of-bot', GH_HOST: host, GITLAB_HOST: host });
+    expect((await connect(double, env('other.example.test')))?.forge).toBeNull();
+    expect((await connect(double, env(double.url)))?.forge).toMatchObject({ kind: double.kind });
+  });
+
   it("falls back to git's credential, and never gets a token for github.com", async () => {
     const env = { GH_TOKEN: 'token-of-bot', GITHUB_TOKEN: 'token-of-bot' };
     expect((await connect(double, env))?.forge).toBeNull();

@@ -137,9 +137,9 @@ export function describeForgeContract(name: string, getHarness: () => ForgeHarne
     it('redacts secrets and truncates between characters', async () => {
       const { harness, forge, number } = await arrange();
       redactor.add('a-secret-in-a-comment');
-      await forge.upsertComment(number, 'windlass', `a-secret-in-a-comment ${'€'.repeat(70_000)}`);
+      await forge.upsertComment(number, 'windlass', `a-secret-in-a-comment ${'€🚀'.repeat(30_000)}`);
       const { body } = (await harness.listComments(number))[0]!;
-      expect(body).toMatch(/^<!-- windlass -->\n\n\[redacted\] €+\.\.\.$/);
+      expect(body.replace(/[€🚀]+/gu, '€')).toBe('<!-- windlass -->\n\n[redacted] €...');
       expect(Buffer.byteLength(body)).toBeLessThanOrEqual(65_536);
     });
   });
