@@ -1,0 +1,74 @@
+// Formats a plan for `-o markdown`, with the renderer that the controller uses for pull requests.
+import type { PlanView } from '../../app/deployments/plan.ts';
+import type { Fault } from '../../core/fault.ts';
+import { code, joinBlocks } from '../../core/markdown/markdown.ts';
+import { formatPlanMarkdown, type StackReport } from '../../core/markdown/plan.ts';
+import { plural } from '../../core/plural.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import { formatHold, formatRetainedStack } from './plan.ts';
+
+const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
+  severity: 'error',
+  code,
+  summary: message,
+  help: typeof data['cure'] === 'string' ? data['cure'] : help,
+});
+
+const describeHooks = (view: PlanView, stack: string): string[] =>
+  (view.hooks.get(stack) ?? []).map(
+    ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
+  );
+
+/** Returns null for a stack that is in sync. */
+function reportStack(view: PlanView, stack: PlanView['evaluations'][number]): StackReport | null {
+  const { name } = stack;
+  if (stack.kind === 'invalid') return { name, outcome: 'invalid', diagnostics: stack.diagnostics };
+  if (stack.kind === 'refused') {
+    const diff = stack.evaluated?.diff;
+    return { name, outcome: 'blocked', diagnostics: [toDiagnostic(stack.fault)], ...(diff ? { diff } : {}) };
+  }
+  const { diff } = stack;
+  const hold = view.held.get(name);
+  const hasChanges = diff.changes.length > 0;
+  const isDeployed = view.work.includes(stack);
+  if (!hasChanges && !isDeployed && diff.warnings.length === 0) return null;
+  const notes = describeHooks(view, name);
+  if (hold) notes.push(`Not applied: ${formatHold(hold)}`);
+  if (isDeployed && !hasChanges) notes.push(`The deploy is only ${stack.attempt ? 'finished' : 'recorded'}.`);
+  return { name, outcome: hasChanges ? 'changed' : 'unchanged', diff, warnings: diff.warnings, notes };
+}
+
+function reportRemovals(view: PlanView): StackReport[] {
+  const { removable, kept } = view.prunePlan;
+  return [
+    ...removable.map(({ stack }): StackReport => {
+      const lostHooks = view.lostHooks.get(stack);
+      const notes = ['Its containers and networks are removed, and its volumes are kept.', ...describeHooks(view, stack)];
+      return { name: stack, outcome: 'removed', warnings: lostHooks ? [lostHooks] : [], notes };
+    }),
+    ...kept.map(
+      ({ stack }): StackReport => ({
+        name: stack,
+        outcome: 'removed',
+        notes: [formatRetainedStack(stack, view.byRequest)],
+      }),
+    ),
+  ];
+}
+
+export function formatPlanAsMarkdown(view: PlanView): string {
+  const { snapshot, prunePlan, rejection, digest } = view;
+  const stacks = view.evaluations.flatMap((stack) => reportStack(view, stack) ?? []);
+  const warnings = [...view.interrupted].map(([stack, work]) => `${stack} first finishes: ${work.join(', ')}`);
+  if (prunePlan.guard)
+    warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
+  const inSync = view.evaluations.length - stacks.length;
+  return joinBlocks([
+    formatPlanMarkdown({
+      stacks: [...stacks, ...reportRemovals(view)],
+      diagnostics: [...snapshot.fleet.diagnostics, ...(rejection ? [toDiagnostic(rejection)] : [])],
+      warnings,
+    }),
+    `Revision ${code(snapshot.revision.commit.slice(0, 12))}; ${inSync} in sync${digest ? `; digest ${code(digest)}` : ''}.`,
+  ]);
+}

@@ -1,0 +1,92 @@
+// A source that also has the commit that merging a pull request would create. That commit exists only in memory.
+import { createHash } from 'node:crypto';
+import { mergeText } from '../../core/diff/merge-text.ts';
+import { Fault } from '../../core/fault.ts';
+import { notPreviewed } from '../../core/preview/not-previewed.ts';
+import { dirname } from '../../core/spec/repository-path.ts';
+import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
+import type { Listing, TreeEntry } from '../../core/state/listing.ts';
+import type { Source } from '../../ports/source.ts';
+
+const MAX_MERGED_FILES = 50;
+
+export interface MergeInput {
+  readonly source: Source;
+  /** The tracked branch. */
+  readonly target: Listing;
+  readonly base: string;
+  readonly head: string;
+  readonly changedPaths: readonly string[];
+}
+
+export type ReadOnlySource = Pick<Source, 'spec' | 'commit' | 'list' | 'blob'>;
+
+const sha1 = (...parts: readonly (string | Uint8Array)[]): string =>
+  parts.reduce((hash, part) => hash.update(part), createHash('sha1')).digest('hex');
+const indexByPath = ({ entries }: Listing): Map<string, TreeEntry> => new Map(entries.map((item) => [item.path, item]));
+const isSame = (a?: TreeEntry, b?: TreeEntry): boolean => a?.oid === b?.oid && a?.mode === b?.mode;
+const createConflictFault = (path: string): Fault =>
+  notPreviewed(`${path} also changed on the tracked branch; merge that branch into this one`);
+
+function listFolders(path: string): readonly string[] {
+  return path === '' ? [] : [dirname(path), ...listFolders(dirname(path))];
+}
+
+/** Latin-1 keeps every byte. Returns null for a conflict, and for binary or large files. */
+async function mergeFile(source: Source, versions: readonly TreeEntry[]): Promise<Buffer | null> {
+  const texts: string[] = [];
+  for (const { mode, oid } of versions) {
+    if (mode !== '100644' && mode !== '100755') return null;
+    try {
+      texts.push(Buffer.from(await source.blob(oid, MAX_TEXT_BYTES)).toString('latin1'));
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return null;
+      throw error;
+    }
+  }
+  const [base = '', ours = '', theirs = ''] = texts;
+  const merged = texts.some((text) => text.includes('\0')) ? null : mergeText(base, ours, theirs);
+  return merged === null ? null : Buffer.from(merged, 'latin1');
+}
+
+/** Throws NOT_PREVIEWED if the two branches conflict. Renames are not detected. */
+export async function mergeInMemory(input: MergeInput): Promise<{ source: ReadOnlySource; commit: string }> {
+  const { source, target, base, head, changedPaths } = input;
+  const [baseFiles, headFiles] = [indexByPath(await source.list(base)), indexByPath(await source.list(head))];
+  const files = indexByPath(target);
+  const trees = new Map(target.trees);
+  const blobs = new Map<string, Uint8Array>();
+  let mergedFiles = 0;
+  for (const path of changedPaths) {
+    const [original, ours, theirs] = [baseFiles.get(path), files.get(path), headFiles.get(path)];
+    if (isSame(ours, theirs)) continue;
+    // The loader identifies a folder without a tree ID by its entries.
+    for (const folder of listFolders(path)) trees.delete(folder);
+    if (isSame(original, ours)) {
+      if (theirs) files.set(path, theirs);
+      else files.delete(path);
+      continue;
+    }
+    if (!original || !ours || !theirs || ++mergedFiles > MAX_MERGED_FILES) throw createConflictFault(path);
+    const bytes = await mergeFile(source, [original, ours, theirs]);
+    if (bytes === null) throw createConflictFault(path);
+    const oid = sha1(`blob ${bytes.length}\0`, bytes);
+    blobs.set(oid, bytes);
+    files.set(path, { path, oid, mode: theirs.mode === original.mode ? ours.mode : theirs.mode });
+  }
+  for (const path of files.keys())
+    if (listFolders(path).some((folder) => files.has(folder))) throw createConflictFault(path);
+
+  const commit = sha1(`merge ${target.commit} ${head}`);
+  const entries = [...files.values()].sort((a, b) => Buffer.compare(Buffer.from(a.path), Buffer.from(b.path)));
+  const facts = { ...(await source.commit(head)), id: commit, parents: [target.commit, head] };
+  return {
+    commit,
+    source: {
+      spec: source.spec,
+      commit: async (id) => (id === commit ? facts : source.commit(id)),
+      list: async (id) => (id === commit ? { commit, entries, trees } : source.list(id)),
+      blob: async (oid, maxBytes) => blobs.get(oid) ?? source.blob(oid, maxBytes),
+    },
+  };
+}

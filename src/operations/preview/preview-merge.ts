@@ -1,0 +1,73 @@
+// Plans what the controller would do after the merge of a pull request, using only the restricted ports.
+import type { PlanReport } from '../../core/markdown/plan.ts';
+import { isDeclared, listChangedStacks } from '../../core/preview/changed-stacks.ts';
+import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { listInventory } from '../lifecycle/inventory.ts';
+import { planPrune } from '../lifecycle/prune-plan.ts';
+import type { SectionInput } from '../pull-requests/section.ts';
+import { getEvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { StackEvaluator } from '../reconcile/evaluator.ts';
+import { listOutgoingStacks } from '../reconcile/prune.ts';
+import { createNode } from '../runtime/node.ts';
+import { FleetReader } from '../source/fleet-reader.ts';
+import { mergeInMemory } from './merged-source.ts';
+import { PreviewResolver } from './preview-resolver.ts';
+import { reportNotPreviewed, reportRemoval, reportStack } from './report-stack.ts';
+import { restrictDependencies } from './restricted-ports.ts';
+
+const MAX_CHANGED_PATHS = 5_000;
+const MAX_STACKS = 30;
+
+/** Returns null if no stack changes. Throws NOT_PREVIEWED if nothing can be previewed. */
+export async function previewMerge(input: SectionInput): Promise<PlanReport | null> {
+  const { ctx, snapshot: current, changedPaths, signal } = input;
+  if (changedPaths.length > MAX_CHANGED_PATHS) throw notPreviewed('the pull request changes more than 5,000 files');
+  const merge = await mergeInMemory({ ...input, target: current.listing });
+  const deps = restrictDependencies(ctx.deps, merge.source, signal);
+  const reader = new FleetReader(deps);
+  const snapshot = await reader.read(merge.commit);
+  const { fleet } = snapshot;
+  const known = new Set(current.fleet.diagnostics.map((diagnostic) => JSON.stringify(diagnostic)));
+  const diagnostics = fleet.diagnostics.filter((diagnostic) => !known.has(JSON.stringify(diagnostic)));
+  const denied = findNotPreviewed(diagnostics);
+  if (denied) throw notPreviewed(denied.summary);
+  const changed = listChangedStacks(current.fleet, fleet, changedPaths);
+  if (changed.length + diagnostics.length === 0) return null;
+
+  const declared = changed.filter((name) => isDeclared(fleet, name));
+  const removed = changed.filter((name) => !isDeclared(fleet, name));
+  const selected = declared.slice(0, MAX_STACKS);
+  const node = createNode(LOCAL_NODE, deps);
+  const resolver = new PreviewResolver(deps, reader);
+  const evaluations = await new StackEvaluator(deps, resolver, node).evaluate(
+    selected,
+    snapshot,
+    await node.observer.observe(selected),
+    listOutgoingStacks(deps, fleet),
+    undefined,
+    { updates: 'automatic' },
+  );
+  // The evaluator reports an abort or an outage as the stack's own error.
+  signal.throwIfAborted();
+  for (const evaluation of evaluations)
+    if (evaluation.kind === 'refused' && evaluation.fault.code === 'ENGINE_UNREACHABLE') throw evaluation.fault;
+
+  const isIncomplete = declared.length > evaluations.filter(getEvaluatedStack).length;
+  const inventory = listInventory(deps);
+  const { guard } = planPrune(fleet, inventory, deps.settings.pruneLimit);
+  return {
+    diagnostics,
+    warnings: guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
+    stacks: [
+      ...evaluations.map((item) => reportStack({ deps, baselines: resolver.baselines, isIncomplete }, item)),
+      ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),
+      ...removed.map((name) =>
+        reportRemoval(
+          name,
+          inventory.find(({ stack }) => stack === name),
+        ),
+      ),
+    ],
+  };
+}

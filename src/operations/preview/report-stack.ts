@@ -1,0 +1,123 @@
+// Describes the preview of one stack, leaving out what came from the host.
+import type { Change } from '../../core/diff/change.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { Fault } from '../../core/fault.ts';
+import type { StackReport } from '../../core/markdown/plan.ts';
+import { plural } from '../../core/plural.ts';
+import { findNotPreviewed } from '../../core/preview/not-previewed.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Applied } from '../../core/state/applied.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { previewHooks } from '../hooks/due-phases.ts';
+import { selectActiveHold } from '../reconcile/active-holds.ts';
+import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../reconcile/evaluated-stack.ts';
+
+export interface ReportContext {
+  readonly deps: Dependencies;
+  readonly baselines: ReadonlyMap<string, Desired>;
+  /** Whether a changed stack could not be evaluated, and so may release a port or a name. */
+  readonly isIncomplete: boolean;
+}
+
+export const reportNotPreviewed = (name: string, reason: string): StackReport => ({
+  name,
+  outcome: 'not-previewed',
+  notes: [`Its changes are unknown, because ${reason}.`],
+});
+
+export function reportStack(context: ReportContext, evaluation: StackEvaluation): StackReport {
+  const { name } = evaluation;
+  if (evaluation.kind === 'invalid') {
+    const denied = findNotPreviewed(evaluation.diagnostics);
+    // The loader puts the file's name first.
+    if (denied) return reportNotPreviewed(name, denied.summary.replace(/^(.*?): (.*)$/, '$2 ($1)'));
+    return { name, outcome: 'invalid', diagnostics: evaluation.diagnostics };
+  }
+  const fault = evaluation.kind === 'refused' ? evaluation.fault : null;
+  const evaluated = getEvaluatedStack(evaluation);
+  if (fault?.code === 'NOT_PREVIEWED') return reportNotPreviewed(name, fault.message);
+  if (!evaluated) return reportNotPreviewed(name, `it could not be resolved (${fault?.code})`);
+  const { applied, index, resolved } = evaluated;
+  // Whether such containers match would confirm a guess of their environment.
+  if (!applied && listProjectContainers(index, resolved.desired.project).length > 0)
+    return fault?.code === 'PROJECT_CONFLICT'
+      ? { name, outcome: 'blocked', diagnostics: [describeFault(fault)] }
+      : reportNotPreviewed(name, 'it has containers that no finished deploy created');
+  const report = reportChanges(context, evaluated);
+  if (!fault || fault.code === 'DEPENDENCY_NOT_READY') return report;
+  if (fault.code === 'STACK_RENAMED' && fault.data['isUnchecked'])
+    return reportNotPreviewed(name, 'it looks like a renamed stack, and it may start without its data on the host');
+  const isUncertain = context.isIncomplete && (fault.code === 'PORT_TAKEN' || fault.code === 'NAME_TAKEN');
+  const diagnostic: Diagnostic = { ...describeFault(fault), severity: isUncertain ? 'warning' : 'error' };
+  return {
+    ...report,
+    outcome: isUncertain ? report.outcome : 'blocked',
+    diagnostics: [diagnostic, ...(report.diagnostics ?? [])],
+  };
+}
+
+function describeFault({ code, message, help, data }: Fault): Diagnostic {
+  const summaries: Partial<Record<Fault['code'], string>> = {
+    DATA_LEFT_BEHIND: "the stack's folder moves, and the data that its services wrote would stay behind",
+    PROJECT_CONFLICT: 'a Compose project with this name exists, and Windlass does not manage it',
+  };
+  const cure = typeof data['cure'] === 'string' ? data['cure'] : help;
+  return { severity: 'error', code, summary: summaries[code] ?? message, help: cure };
+}
+
+function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedStack): StackReport {
+  const { name, stack, diff, resolved, applied } = evaluated;
+  const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
+  const hasChanges = diff.changes.length > 0;
+  const notes = [
+    ...(hasChanges ? previewHooks(evaluated) : []).map(
+      ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
+    ),
+    hold && `The stack is ${hold.kind}, so it is not deployed until it is resumed.`,
+    deps.state.stack.rollbacks.get(name)?.digest === resolved.desired.digest &&
+      'This version was rolled back, so it is not deployed again.',
+    resolved.secrets.length > 0 && 'Secrets were not read: this assumes that they exist and keep their values.',
+  ];
+  const changes = diff.changes.map((change) => hideLiveValues(change, baselines.get(name)));
+  return {
+    name,
+    outcome: hasChanges ? 'changed' : 'unchanged',
+    diff: { situation: diff.situation, changes },
+    diagnostics: [...stack.warnings, ...resolved.diagnostics].filter(({ code }) => code !== 'COMPOSE_VARIABLE_UNSET'),
+    warnings: [
+      ...diff.warnings,
+      ...listUsedVolumes(applied?.desired)
+        .filter((volume) => !listUsedVolumes(resolved.desired).includes(volume))
+        .filter((volume) => !diff.warnings.some((warning) => warning.includes(` ${volume} `)))
+        .map((volume) => `volume ${volume} is no longer mounted; its data is kept`),
+    ],
+    notes: notes.filter((note) => typeof note === 'string'),
+  };
+}
+
+const listUsedVolumes = (desired: Desired | undefined): readonly string[] => [
+  ...new Set(desired?.services.flatMap(({ volumes }) => volumes)),
+];
+
+/** A former value is shown only if git has it too. */
+function hideLiveValues(change: Change, baseline: Desired | undefined): Change {
+  const inGit = baseline?.services.find(({ name }) => name === change.service)?.fields ?? {};
+  const fields = change.fields.map((field) =>
+    field.before === null || field.before === inGit[field.path] ? field : { ...field, before: '(secret)' },
+  );
+  return { ...change, fields };
+}
+
+export function reportRemoval(name: string, applied: Applied | undefined): StackReport {
+  if (!applied) return { name, outcome: 'removed', notes: ['It is not deployed, so nothing is uninstalled.'] };
+  if (!applied.prune)
+    return { name, outcome: 'removed', notes: ['It keeps running because of `prune: false`, until it is pruned.'] };
+  const { services } = applied.desired;
+  return {
+    name,
+    outcome: 'removed',
+    notes: [`The containers of ${services.map((service) => service.name).join(', ')} and the networks are removed.`],
+    warnings: listUsedVolumes(applied.desired).map((volume) => `volume ${volume} is no longer mounted; its data is kept`),
+  };
+}

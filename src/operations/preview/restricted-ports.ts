@@ -1,0 +1,150 @@
+// The dependencies for evaluating an unmerged, untrusted commit. Every port is built from a list of what it may do, so a
+// method that is added later is refused until it is listed here.
+import { join, resolve } from 'node:path';
+import { assertComposeConfined } from '../../core/preview/confine-compose.ts';
+import { notPreviewed } from '../../core/preview/not-previewed.ts';
+import { ScratchTree } from '../../core/preview/scratch-tree.ts';
+import type { ContainerEngine } from '../../ports/container-engine.ts';
+import type { Files } from '../../ports/files.ts';
+import type { HostFiles } from '../../ports/host-files.ts';
+import type { Source } from '../../ports/source.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getStacksDir, pathWithin } from '../resolve/paths.ts';
+import type { ReadOnlySource } from './merged-source.ts';
+
+const MAX_READ_BYTES = 128 * 1024 * 1024;
+const MAX_WRITTEN_FILES = 20_000;
+
+const HOST_FILE = 'it uses a file or folder on the host';
+
+function restrict<Port extends object>(allowed: Partial<Port>, reason: string): Port {
+  return new Proxy(allowed as Port, {
+    get(target, name) {
+      if (name in target) return Reflect.get(target, name);
+      return () => Promise.reject(notPreviewed(reason));
+    },
+  });
+}
+
+function restrictSource(source: ReadOnlySource, signal: AbortSignal): Source {
+  let readBytes = 0;
+  const blob: Source['blob'] = async (oid, maxBytes) => {
+    signal.throwIfAborted();
+    const bytes = readBytes > MAX_READ_BYTES ? null : await source.blob(oid, maxBytes);
+    readBytes += bytes?.length ?? 0;
+    if (bytes === null || readBytes > MAX_READ_BYTES) throw notPreviewed('the changed stacks are larger than 128 MiB');
+    return bytes;
+  };
+  return restrict<Source>({ ...source, blob, variant: () => null }, 'it needs the history of the repository');
+}
+
+/**
+ * Nothing on the host is opened or listed. The one question that is answered is that a path is absent from the overlay,
+ * because every stack looks for a `.env` there.
+ */
+function restrictHostFiles({ hostFiles, settings }: Dependencies): HostFiles {
+  const { overlay, allowedDirectories } = hostFiles;
+  const roots = [overlay, getStacksDir(settings.stateDir)];
+  const confirmAbsent =
+    <Info>(query: (path: string) => Promise<Info | null>) =>
+    async (path: string): Promise<Info | null> => {
+      if (roots.includes(path)) return query(path);
+      const isInOverlay = overlay !== null && pathWithin(overlay, resolve(path)) !== null;
+      if (isInOverlay && (await query(resolve(path)).catch(() => 'unknown')) === null) return null;
+      throw notPreviewed(HOST_FILE);
+    };
+  return {
+    overlay,
+    allowedDirectories,
+    stat: confirmAbsent((path) => hostFiles.stat(path)),
+    inspect: confirmAbsent((path) => hostFiles.inspect(path)),
+    read: () => Promise.reject(notPreviewed(HOST_FILE)),
+    walk() {
+      throw notPreviewed(HOST_FILE);
+    },
+  };
+}
+
+/** Files are written only into scratch folders, and recorded so that Compose can be confined to them. */
+function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSignal) {
+  const trees = new Set<ScratchTree>();
+  let writtenFiles = 0;
+  const findTree = (path: string): ScratchTree => {
+    signal.throwIfAborted();
+    const tree = [...trees].find((candidate) => candidate.contains(resolve(path)));
+    if (!tree) throw notPreviewed(HOST_FILE);
+    return tree;
+  };
+  const allowedFiles: Partial<Files> = {
+    async scratch() {
+      signal.throwIfAborted();
+      const folder = await files.scratch();
+      const tree = new ScratchTree(folder.directory);
+      trees.add(tree);
+      return {
+        directory: folder.directory,
+        dispose() {
+          trees.delete(tree);
+          return folder.dispose();
+        },
+      };
+    },
+    async materialize({ directory, files: entries, read }) {
+      const tree = findTree(directory);
+      writtenFiles += entries.length;
+      if (writtenFiles > MAX_WRITTEN_FILES) throw notPreviewed('the changed stacks have more than 20,000 files');
+      const contents = new Map<string, Uint8Array>();
+      for (const { path, mode, oid } of entries) {
+        const bytes = await read(oid);
+        contents.set(oid, bytes);
+        tree.add(join(directory, path), bytes, mode === '120000');
+      }
+      const readRecorded = async (oid: string) => contents.get(oid) ?? new Uint8Array();
+      return files.materialize({ directory, files: entries, before: {}, read: readRecorded, signal });
+    },
+    async ensureFolder(path) {
+      findTree(path).read(path);
+      await files.ensureFolder(path);
+    },
+    // The checks for stranded data need the names in a stack's project folder. They are not published.
+    exists: (path) => files.exists(path),
+    listUntracked: (query) => files.listUntracked(query),
+    // These would compare the branch's content with the host's, and so confirm a guess.
+    edited: async () => [],
+    conflicts: async () => [],
+  };
+  const allowedEngine: Partial<ContainerEngine> = {
+    info: () => engine.info(signal),
+    composeVersion: () => engine.composeVersion(signal),
+    observe: ({ inspect }) => engine.observe({ inspect, signal }),
+    async resolve(input) {
+      assertComposeConfined(input, findTree(input.directory));
+      return engine.resolve({ ...input, signal });
+    },
+  };
+  return { files: restrict(allowedFiles, HOST_FILE), engine: restrict(allowedEngine, 'it needs to change the engine') };
+}
+
+/** `deps` is not spread, so that a new port does not reach a preview unnoticed. */
+export function restrictDependencies(deps: Dependencies, source: ReadOnlySource, signal: AbortSignal): Dependencies {
+  return {
+    clock: deps.clock,
+    settings: deps.settings,
+    ...deps.state.openScratchCopy(),
+    ...restrictScratchPorts(deps, signal),
+    source: restrictSource(source, signal),
+    hostFiles: restrictHostFiles(deps),
+    plaintextFiles: restrict({}, 'it uses a decrypted file'),
+    jobs: restrict({}, 'it needs to run a job'),
+    net: restrict({}, 'it needs the network'),
+    providers: { sopsFiles: restrict({}, 'it uses a file that is encrypted with SOPS') },
+    vault: null,
+    payloads: null,
+    archives: null,
+    trust: null,
+    forge: null,
+    // A branch must not add words to what the controller redacts.
+    hide: () => {},
+    redact: (text) => text,
+  };
+}
