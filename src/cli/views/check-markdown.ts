@@ -29,7 +29,9 @@ function formatTrustChanges({ name, changes }: PullRequestResult['trust'][number
     ({ path, says, help, isRefused }) =>
       `${isRefused ? '**Refused:** ' : ''}${code(path)} ${text(says)}${help && `: ${isRefused ? text(help) : code(help)}`}`,
   );
-  return items.length === 0 ? null : joinBlocks([`#### Changes to ${code('trust/')} against ${code(name)}`, list(items)]);
+  return items.length === 0
+    ? null
+    : joinBlocks([`#### Changes to ${code('trust/')} against ${code(name)}`, list(items)]);
 }
 
 export function formatCheckMarkdown(result: PullRequestResult, details: PullRequestDetails): string {

@@ -43,7 +43,10 @@ function reportRemovals(view: PlanView): StackReport[] {
   return [
     ...removable.map(({ stack }): StackReport => {
       const lostHooks = view.lostHooks.get(stack);
-      const notes = ['Its containers and networks are removed, and its volumes are kept.', ...describeHooks(view, stack)];
+      const notes = [
+        'Its containers and networks are removed, and its volumes are kept.',
+        ...describeHooks(view, stack),
+      ];
       return { name: stack, outcome: 'removed', warnings: lostHooks ? [lostHooks] : [], notes };
     }),
     ...kept.map(

@@ -39,7 +39,10 @@ export interface PlanReport {
 }
 
 function limitLines<T>(items: readonly T[], max: number, format: (item: T) => string, indent = ''): string[] {
-  return [...items.slice(0, max).map(format), ...(items.length > max ? [`${indent}and ${items.length - max} more`] : [])];
+  return [
+    ...items.slice(0, max).map(format),
+    ...(items.length > max ? [`${indent}and ${items.length - max} more`] : []),
+  ];
 }
 
 function formatDiagnostic({ severity, code: name, summary, detail, help, place }: Diagnostic): string {

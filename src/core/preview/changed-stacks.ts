@@ -3,7 +3,10 @@ import type { LoadedFleet } from '../spec/loaded.ts';
 import { dirname, isBelow } from '../spec/repository-path.ts';
 import { findNotPreviewed } from './not-previewed.ts';
 
-export const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [...stacks.keys(), ...broken.keys()];
+export const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [
+  ...stacks.keys(),
+  ...broken.keys(),
+];
 
 export const isDeclared = ({ stacks, broken }: LoadedFleet, name: string): boolean =>
   stacks.has(name) || broken.has(name);

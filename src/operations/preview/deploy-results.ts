@@ -31,7 +31,10 @@ export interface MergedChange {
 }
 
 /** Reads only commits of the tracked branch. */
-export async function readMergedChange({ ctx, base, changedPaths }: SectionInput, commit: string): Promise<MergedChange> {
+export async function readMergedChange(
+  { ctx, base, changedPaths }: SectionInput,
+  commit: string,
+): Promise<MergedChange> {
   // The controller's reader would drop the snapshot that it is working with.
   const reader = new FleetReader(ctx.deps);
   const [before, after] = [(await reader.read(base)).fleet, (await reader.read(commit)).fleet];

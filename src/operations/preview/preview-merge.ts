@@ -58,7 +58,8 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const { guard } = planPrune(fleet, inventory, deps.settings.pruneLimit);
   return {
     diagnostics,
-    warnings: guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
+    warnings:
+      guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
     stacks: [
       ...evaluations.map((item) => reportStack({ deps, baselines: resolver.baselines, isIncomplete }, item)),
       ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),

@@ -118,6 +118,8 @@ export function reportRemoval(name: string, applied: Applied | undefined): Stack
     name,
     outcome: 'removed',
     notes: [`The containers of ${services.map((service) => service.name).join(', ')} and the networks are removed.`],
-    warnings: listUsedVolumes(applied.desired).map((volume) => `volume ${volume} is no longer mounted; its data is kept`),
+    warnings: listUsedVolumes(applied.desired).map(
+      (volume) => `volume ${volume} is no longer mounted; its data is kept`,
+    ),
   };
 }

@@ -1,10 +1,20 @@
 // The section for changes to stacks: the plan while the pull request is open, and the deploy's result after the merge.
 import { asFault } from '../../core/fault.ts';
 import { code, joinBlocks, table, text } from '../../core/markdown/markdown.ts';
-import { formatDiagnosticsMarkdown, formatPlanMarkdown, hasPlanErrors, summarizePlan } from '../../core/markdown/plan.ts';
+import {
+  formatDiagnosticsMarkdown,
+  formatPlanMarkdown,
+  hasPlanErrors,
+  summarizePlan,
+} from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { type DeployResult, findDeployResults, type MergedChange, readMergedChange } from '../preview/deploy-results.ts';
+import {
+  type DeployResult,
+  findDeployResults,
+  type MergedChange,
+  readMergedChange,
+} from '../preview/deploy-results.ts';
 import { previewMerge } from '../preview/preview-merge.ts';
 import { getStacksDir } from '../resolve/paths.ts';
 import type { Section, SectionInput, SectionProvider } from './section.ts';
@@ -38,7 +48,10 @@ export function createSpecSection(timeoutMs = PREVIEW_TIMEOUT_MS): SectionProvid
     const { ctx, head, base, snapshot, mergeCommit } = input;
     const key = `${base} ${head} ${mergeCommit}`;
     if (mergeCommit !== null)
-      return describeDeploy(input, merges.get(key) ?? remember(merges, key, await readMergedChange(input, mergeCommit)));
+      return describeDeploy(
+        input,
+        merges.get(key) ?? remember(merges, key, await readMergedChange(input, mergeCommit)),
+      );
     const inputs = `${snapshot.revision.commit} ${summarizeLiveState(ctx.deps)}`;
     const cached = previews.get(key);
     if (cached?.inputs === inputs && ctx.deps.clock.nowMs() < cached.expiresAtMs) return cached.section;
