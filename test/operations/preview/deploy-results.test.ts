@@ -1,0 +1,67 @@
+// The section of a merged pull request, while a controller deploys it on the simulated engine.
+import { expect, it } from 'vitest';
+import { Controller } from '../../../src/controller/controller.ts';
+import { findDeployResults, readMergedChange } from '../../../src/operations/preview/deploy-results.ts';
+import { createSpecSection } from '../../../src/operations/pull-requests/spec-section.ts';
+import { compose, deployFleet, type Files, stackFile } from './preview-fixture.ts';
+
+const SHOP = 'stacks/shop/compose.yaml';
+const BLOG = 'stacks/blog/compose.yaml';
+
+async function merge(changes: Files, files: Files = {}) {
+  const { sim, open, push } = await deployFleet({ [SHOP]: compose(), [BLOG]: compose(), ...files });
+  const input = open(changes);
+  push({ 'stacks/other/compose.yaml': 'services: { api: { image: "windlass-test/busybox:1" } }' });
+  const commit = push(changes);
+  return {
+    push,
+    async reconcile() {
+      const controller = new Controller({ deps: sim.deps, pollMs: 1_000, intervalMs: 3_600_000, log: () => {} });
+      await sim.run(controller.start());
+      await sim.run(sim.clock.sleep(30_000));
+      await sim.run(controller.stop());
+    },
+    async read() {
+      const merged = await input(commit);
+      const results = await findDeployResults(merged, await readMergedChange(merged, commit));
+      const section = await createSpecSection()(merged);
+      return [section?.state, ...results.map(({ stack, outcome }) => `${stack} ${outcome}`)];
+    },
+  };
+}
+
+it('waits for the deploy and the uninstall, and keeps their result after a later change', async () => {
+  const { read, reconcile, push } = await merge({ [SHOP]: compose('user: b'), [BLOG]: null });
+  expect(await read()).toEqual(['pending', 'blog waiting', 'shop waiting']);
+  await reconcile();
+  expect(await read()).toEqual(['success', 'blog succeeded', 'shop succeeded']);
+  push({ [SHOP]: compose('user: c') });
+  expect(await read()).toEqual(['success', 'blog succeeded', 'shop succeeded']);
+});
+
+it.each<[string, Files, string[]]>([
+  ['a missing image', { [SHOP]: 'services: { web: { image: missing } }' }, ['failure', 'shop failed']],
+  ['an invalid file', { [SHOP]: compose('imag: x') }, ['failure', 'shop failed']],
+  ['no container change', { [SHOP]: `${compose()}# comment\n` }, ['success', 'shop succeeded']],
+  [
+    'a rollback',
+    { [SHOP]: compose('healthcheck: { test: ["CMD", "false"], interval: 1s, retries: 1 }'), 'stacks/shop/stack.yaml': stackFile('onFailure: rollback') },
+    ['failure', 'shop rolled back'],
+  ],
+  [
+    'a suspended stack',
+    { [SHOP]: compose('user: b'), 'stacks/shop/stack.yaml': stackFile('suspend: true') },
+    ['pending', 'shop waiting'],
+  ],
+])('reports %s', async (_, changes, expected) => {
+  const { read, reconcile } = await merge(changes);
+  await reconcile();
+  expect(await read()).toEqual(expected);
+});
+
+it('reports a change that a later commit replaced before it was deployed', async () => {
+  const { read, reconcile, push } = await merge({ [SHOP]: compose('user: b') });
+  push({ [SHOP]: compose('user: c') });
+  await reconcile();
+  expect(await read()).toEqual(['success', 'shop superseded']);
+});
