@@ -36,8 +36,8 @@ beforeAll(async () => {
   writeFileSync(canaryFile, `${CANARY}=${CANARY}\n`);
   base = fleet.push({ [FILE]: compose(), [`${FOLDER}/stack.yaml`]: stackFile() });
   fleet.removeLeftovers();
-  deps = await openDependencies({ stateDir: fleet.state, source: { url: fleet.bare } });
-  await deps.vault?.set('key', 'fleet', CANARY);
+  deps = await openDependencies({ stateDir: fleet.state, source: { name: 'main', url: fleet.bare, ref: 'main' } });
+  await deps.vault?.put('key', 'fleet', CANARY);
   expect(await fleet.windlass('apply', '--yes')).toMatchObject({ code: 0 });
 }, 120_000);
 

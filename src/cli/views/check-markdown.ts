@@ -5,6 +5,7 @@ import { code, joinBlocks, list, table, text } from '../../core/markdown/markdow
 import { formatDiagnosticsMarkdown } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
 import { getTrustHelp } from '../../core/trust/authorisation-codes.ts';
+import type { Io } from '../io.ts';
 import { formatPlanAsMarkdown } from './plan-markdown.ts';
 
 const formatNames = (names: readonly string[]): string => names.map(code).join(', ');
@@ -34,7 +35,7 @@ function formatTrustChanges({ name, changes }: PullRequestResult['trust'][number
     : joinBlocks([`#### Changes to ${code('trust/')} against ${code(name)}`, list(items)]);
 }
 
-export function formatCheckMarkdown(result: PullRequestResult, details: PullRequestDetails): string {
+export function formatCheckMarkdown(io: Pick<Io, 'redact'>, result: PullRequestResult, details: PullRequestDetails): string {
   const { stacks, diagnostics, requests, trust } = result;
   const errors = diagnostics.filter(({ severity }) => severity === 'error').length;
   return joinBlocks([
@@ -46,6 +47,6 @@ export function formatCheckMarkdown(result: PullRequestResult, details: PullRequ
       ? table(['Request', 'State', 'Requested by', 'Approved by', 'Missing'], requests.map(formatRequestRow))
       : null,
     list(requests.flatMap(listRequestNotes)),
-    details.view && formatPlanAsMarkdown(details.view),
+    details.view && formatPlanAsMarkdown(io, details.view),
   ]);
 }

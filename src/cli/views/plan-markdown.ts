@@ -2,9 +2,10 @@
 import type { PlanView } from '../../app/deployments/plan.ts';
 import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks } from '../../core/markdown/markdown.ts';
-import { formatPlanMarkdown, type StackReport } from '../../core/markdown/plan.ts';
+import { formatPlanMarkdown, mapTexts, type StackReport } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Io } from '../io.ts';
 import { formatHold, formatRetainedStack } from './plan.ts';
 
 const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
@@ -59,19 +60,20 @@ function reportRemovals(view: PlanView): StackReport[] {
   ];
 }
 
-export function formatPlanAsMarkdown(view: PlanView): string {
+export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanView): string {
   const { snapshot, prunePlan, rejection, digest } = view;
   const stacks = view.evaluations.flatMap((stack) => reportStack(view, stack) ?? []);
   const warnings = [...view.interrupted].map(([stack, work]) => `${stack} first finishes: ${work.join(', ')}`);
   if (prunePlan.guard)
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   const inSync = view.evaluations.length - stacks.length;
-  return joinBlocks([
-    formatPlanMarkdown({
+  const report = {
       stacks: [...stacks, ...reportRemovals(view)],
       diagnostics: [...snapshot.fleet.diagnostics, ...(rejection ? [toDiagnostic(rejection)] : [])],
       warnings,
-    }),
+    };
+  return joinBlocks([
+    formatPlanMarkdown(mapTexts(report, (text) => io.redact(text))),
     `Revision ${code(snapshot.revision.commit.slice(0, 12))}; ${inSync} in sync${digest ? `; digest ${code(digest)}` : ''}.`,
   ]);
 }

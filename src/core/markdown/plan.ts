@@ -84,6 +84,15 @@ function formatStack({ name, outcome, diff, diagnostics = [], warnings = [], not
   ]);
 }
 
+/** Renderers branch on these fields, which hold only our own words. */
+const ENUM_FIELDS = ['outcome', 'severity', 'situation', 'cause', 'repair', 'order'];
+
+/** Redact a report with this before formatting it: formatting splits a text into words, and so could split a secret. */
+export const mapTexts = <Report>(report: Report, map: (text: string) => string): Report =>
+  JSON.parse(JSON.stringify(report), (key, value: unknown) =>
+    typeof value === 'string' && !ENUM_FIELDS.includes(key) ? map(value) : value,
+  );
+
 export const hasPlanErrors = ({ stacks, diagnostics }: PlanReport): boolean =>
   diagnostics.some(({ severity }) => severity === 'error') ||
   stacks.some(({ outcome }) => outcome === 'invalid' || outcome === 'blocked');

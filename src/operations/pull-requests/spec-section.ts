@@ -4,7 +4,7 @@ import { code, joinBlocks, table, text } from '../../core/markdown/markdown.ts';
 import {
   formatDiagnosticsMarkdown,
   formatPlanMarkdown,
-  hasPlanErrors,
+  hasPlanErrors, mapTexts,
   summarizePlan,
 } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
@@ -67,15 +67,11 @@ const summarizeLiveState = ({ store }: Dependencies): string =>
     [...store.allHolds()],
   ]);
 
-/** Redacts a report before it is formatted, because formatting may split a value. Paths become repository paths. */
+/** Redacts a report, and turns the paths in project folders into repository paths. */
 function toPublic<Report>({ settings, redact }: Dependencies, report: Report): Report {
   const stacksDir = getStacksDir(settings.stateDir).replace(/\W/g, '\\$&');
   const projectFolder = new RegExp(`${stacksDir}/[^/\\s]+/tree\\b`, 'g');
-  return JSON.parse(JSON.stringify(report), (key, value: unknown) =>
-    typeof value === 'string' && !['outcome', 'severity', 'situation', 'cause', 'repair', 'order'].includes(key)
-      ? redact(value).replace(projectFolder, '.')
-      : value,
-  );
+  return mapTexts(report, (value) => redact(value).replace(projectFolder, '.'));
 }
 
 async function describePlan(input: SectionInput, timeoutMs: number): Promise<Section | null> {

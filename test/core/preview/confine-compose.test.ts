@@ -23,7 +23,11 @@ it.each<[string, string, Files?, Files?]>([
   ['a GitHub include', 'include: [github.com/a/b]'],
   ['an HTTP extends', service('extends: { file: "https://git.invalid/a.git", service: a }')],
   ['an interpolated include', 'include: [$A]'],
-  ['a nested include', 'include: [b/c.yaml]', { 'b/c.yaml': 'include: [d.yaml]', 'b/d.yaml': 'include: ["oci://a.invalid"]' }],
+  [
+    'a nested include',
+    'include: [b/c.yaml]',
+    { 'b/c.yaml': 'include: [d.yaml]', 'b/d.yaml': 'include: ["oci://a.invalid"]' },
+  ],
   ['a nested extends', service('extends: { file: b.yaml, service: a }'), { 'b.yaml': service('env_file: /host') }],
   ['an include in a second document', 'services: {}\n---\ninclude: [/host]'],
   ['an include key in capitals', 'include: [{ PATH: /host }]'],

@@ -45,12 +45,15 @@ it.each<[string, Files, string[]]>([
   ['no container change', { [SHOP]: `${compose()}# comment\n` }, ['success', 'shop succeeded']],
   [
     'a rollback',
-    { [SHOP]: compose('healthcheck: { test: ["CMD", "false"], interval: 1s, retries: 1 }'), 'stacks/shop/stack.yaml': stackFile('onFailure: rollback') },
+    {
+      [SHOP]: compose('healthcheck: { test: ["CMD", "false"], interval: 1s, retries: 1 }'),
+      'stacks/shop/stack.yaml': stackFile('onFailure: rollback'),
+    },
     ['failure', 'shop rolled back'],
   ],
   [
     'a suspended stack',
-    { [SHOP]: compose('user: b'), 'stacks/shop/stack.yaml': stackFile('suspend: true') },
+    { [SHOP]: compose('user: b'), 'stacks/shop/stack.yaml': stackFile('suspend: { reason: repair }') },
     ['pending', 'shop waiting'],
   ],
 ])('reports %s', async (_, changes, expected) => {

@@ -9,7 +9,8 @@ import { compose, deployFleet, IMAGE, SECRET, stackFile } from './preview-fixtur
 
 const SHOP = 'stacks/shop/compose.yaml';
 const BLOG = 'stacks/blog/compose.yaml';
-const withVolume = (name: string, options = '{}') => compose(`volumes: ["${name}:/data"]`, `volumes: { ${name}: ${options} }\n`);
+const withVolume = (name: string, options = '{}') =>
+  compose(`volumes: ["${name}:/data"]`, `volumes: { ${name}: ${options} }\n`);
 
 const summarize = (report: PlanReport | null) =>
   report?.stacks.map(({ name, outcome, diff }) => [
@@ -21,8 +22,16 @@ const summarize = (report: PlanReport | null) =>
   ]);
 
 it('plans the changed, added and removed stacks only', async () => {
-  const { open } = await deployFleet({ [SHOP]: compose(), [BLOG]: withVolume('data'), 'stacks/wiki/compose.yaml': compose() });
-  const input = open({ [SHOP]: compose('user: nobody'), [BLOG]: null, 'stacks/new/compose.yaml': 'services: { api: { image: other } }' });
+  const { open } = await deployFleet({
+    [SHOP]: compose(),
+    [BLOG]: withVolume('data'),
+    'stacks/wiki/compose.yaml': compose(),
+  });
+  const input = open({
+    [SHOP]: compose('user: nobody'),
+    [BLOG]: null,
+    'stacks/new/compose.yaml': 'services: { api: { image: other } }',
+  });
   const report = await previewMerge(await input());
   expect(summarize(report)).toEqual([
     ['new', 'changed', 'create api'],
@@ -69,7 +78,10 @@ it('warns about data that is left behind, and blocks a rename that loses it', as
 
 it('plans a stack with secrets without reading them, and confirms no guess', async () => {
   const file = (password: string, user = 'a') =>
-    compose(`environment: { PASSWORD: "${password}" }\n    user: ${user}`, `  db:\n    image: ${IMAGE}\n    command: ["$KEY"]\n`);
+    compose(
+      `environment: { PASSWORD: "${password}" }\n    user: ${user}`,
+      `  db:\n    image: ${IMAGE}\n    command: ["$KEY"]\n`,
+    );
   const { open, secretReads } = await deployFleet({
     [SHOP]: file('$KEY'),
     'stacks/shop/stack.yaml': stackFile('vars: { KEY: "ref+env://KEY" }'),

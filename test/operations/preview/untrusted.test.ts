@@ -9,7 +9,8 @@ import { compose, deployFleet, type Files, SECRET, stackFile } from './preview-f
 
 const SHOP = 'stacks/shop/compose.yaml';
 const STACK = 'stacks/shop/stack.yaml';
-const SOPS_ENV = 'A=ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]\nsops_mac=ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]\nsops_version=3.9.0\nsops_lastmodified=2024-01-01T00:00:00Z\n';
+const SOPS_ENV =
+  'A=ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]\nsops_mac=ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]\nsops_version=3.9.0\nsops_lastmodified=2024-01-01T00:00:00Z\n';
 
 function createOverlay(sim: SimEnvironment, name = 'private.env'): void {
   const overlay = join(sim.dir, 'overlay');
@@ -47,7 +48,10 @@ it.each<[string, (canary: string) => Files]>([
   ['absolute `envFiles`', (canary) => ({ [STACK]: stackFile(`envFiles: ["${canary}"]`) })],
   ['a label file in the overlay', () => ({ [SHOP]: compose('label_file: private.env') })],
   ['an include in the overlay', () => ({ [SHOP]: compose('', 'include: [private.env]') })],
-  ['a secret file in the overlay', () => ({ [SHOP]: compose('secrets: [a]', 'secrets: { a: { file: private.env } }') })],
+  [
+    'a secret file in the overlay',
+    () => ({ [SHOP]: compose('secrets: [a]', 'secrets: { a: { file: private.env } }') }),
+  ],
   ['an absolute config file', (canary) => ({ [SHOP]: compose('configs: [a]', `configs: { a: { file: ${canary} } }`) })],
   ['a SOPS env file', () => ({ [SHOP]: compose('env_file: a.env'), 'stacks/shop/a.env': SOPS_ENV })],
   ['a mounted SOPS file', () => ({ [SHOP]: compose('volumes: ["./a.env:/a:ro"]'), 'stacks/shop/a.env': SOPS_ENV })],
@@ -68,7 +72,7 @@ it('opens no secret reference, and runs no hook, build or pull', async () => {
     [SHOP]: compose('environment: { A: "$A$B$C" }\n    pull_policy: always', '  job:\n    build: .\n'),
     'stacks/shop/Dockerfile': 'FROM scratch\n',
     [STACK]: stackFile(
-      'vars: { A: "ref+env://A", B: "ref+file://b", C: "ref+vault://c" }\nhooks: { preUpdate: [{ exec: { service: web, command: ["true"] } }] }',
+      'vars: { A: "ref+env://A", B: "ref+file://b", C: "ref+vault://c" }\nhooks: { pre_update: [{ scale: { web: 0 } }] }',
     ),
   }));
   expect(outcomes).toEqual(['changed']);
