@@ -115,6 +115,11 @@ export class Io implements Painter {
     });
   }
 
+  /** Redacts a value before it is formatted in a way that could split a secret. */
+  redact(text: string): string {
+    return this.#redact(text);
+  }
+
   /** Prints without redaction. Use it only for `--reveal` and for encrypted output. */
   printUnredacted(text: string): void {
     if (!this.#closedStreams.has(this.#out)) this.#out.write(`${text}\n`);

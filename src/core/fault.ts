@@ -58,6 +58,7 @@ export const FAULTS = {
     help: 'to use the data where it is, pass the root of the old checkout as `--overlay DIR`, or mount it by its absolute path. To move it, run `docker compose stop` in the old folder first. To start without it, run `docker compose down` there',
   },
   HOST_FILE_UNREADABLE: { retry: 'retry', help: 'check that the user who runs Windlass may read the path' },
+  NOT_PREVIEWED: { retry: 'manual', help: 'review the change itself; its plan is known only after the merge' },
   HOST_FILE_REFUSED: {
     retry: 'manual',
     help: 'use a regular file in the overlay, or add its directory to `envFileDirectories` in windlass.yaml',

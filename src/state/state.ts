@@ -12,6 +12,7 @@ import { defineRequestScope, type RequestScope } from './scopes/request.ts';
 import { defineSourceScope, type SourceScope } from './scopes/source.ts';
 import { defineStackScope, type StackScope } from './scopes/stack.ts';
 import { defineVolumeScope, type VolumeScope } from './scopes/volume.ts';
+import { createScratchStore } from './scratch-store.ts';
 import type { StackLease } from './stack-lease.ts';
 import type { ClearOccasion } from './stack-repository.ts';
 
@@ -55,6 +56,12 @@ export class State {
   clearStack(name: string, occasion: ClearOccasion): void {
     const keys = Object.values(this.stack).flatMap((repository) => repository.selectKeysToClear(name, occasion));
     this.#store.deleteStack(name, keys);
+  }
+
+  /** Returns a view of this state whose changes are never stored. */
+  openScratchCopy(): { readonly store: StateStore; readonly state: State } {
+    const store = createScratchStore(this.#store);
+    return { store, state: new State(store) };
   }
 
   /** Each reader needs its own instance, which remembers the changes that it has seen. */

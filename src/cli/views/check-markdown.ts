@@ -35,7 +35,11 @@ function formatTrustChanges({ name, changes }: PullRequestResult['trust'][number
     : joinBlocks([`#### Changes to ${code('trust/')} against ${code(name)}`, list(items)]);
 }
 
-export function formatCheckMarkdown(io: Pick<Io, 'redact'>, result: PullRequestResult, details: PullRequestDetails): string {
+export function formatCheckMarkdown(
+  io: Pick<Io, 'redact'>,
+  result: PullRequestResult,
+  details: PullRequestDetails,
+): string {
   const { stacks, diagnostics, requests, trust } = result;
   const errors = diagnostics.filter(({ severity }) => severity === 'error').length;
   return joinBlocks([

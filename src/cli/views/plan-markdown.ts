@@ -68,10 +68,10 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanView): st
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   const inSync = view.evaluations.length - stacks.length;
   const report = {
-      stacks: [...stacks, ...reportRemovals(view)],
-      diagnostics: [...snapshot.fleet.diagnostics, ...(rejection ? [toDiagnostic(rejection)] : [])],
-      warnings,
-    };
+    stacks: [...stacks, ...reportRemovals(view)],
+    diagnostics: [...snapshot.fleet.diagnostics, ...(rejection ? [toDiagnostic(rejection)] : [])],
+    warnings,
+  };
   return joinBlocks([
     formatPlanMarkdown(mapTexts(report, (text) => io.redact(text))),
     `Revision ${code(snapshot.revision.commit.slice(0, 12))}; ${inSync} in sync${digest ? `; digest ${code(digest)}` : ''}.`,

@@ -46,8 +46,6 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
       : reportNotPreviewed(name, 'it has containers that no finished deploy created');
   const report = reportChanges(context, evaluated);
   if (!fault || fault.code === 'DEPENDENCY_NOT_READY') return report;
-  if (fault.code === 'STACK_RENAMED' && fault.data['isUnchecked'])
-    return reportNotPreviewed(name, 'it looks like a renamed stack, and it may start without its data on the host');
   const isUncertain = context.isIncomplete && (fault.code === 'PORT_TAKEN' || fault.code === 'NAME_TAKEN');
   const diagnostic: Diagnostic = { ...describeFault(fault), severity: isUncertain ? 'warning' : 'error' };
   return {

@@ -4,7 +4,8 @@ import { code, joinBlocks, table, text } from '../../core/markdown/markdown.ts';
 import {
   formatDiagnosticsMarkdown,
   formatPlanMarkdown,
-  hasPlanErrors, mapTexts,
+  hasPlanErrors,
+  mapTexts,
   summarizePlan,
 } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';

@@ -37,9 +37,15 @@ export async function checkRenamedData(
   if (formers.length === 0 || deps.source.variant?.(snapshot.revision.commit)) return null;
   const from = formers.map(({ stack }) => stack);
   for (const former of formers) {
-    const lost = await listLostData(deps, former, evaluated).catch((error: unknown): readonly LostData[] => [
-      { what: `data that cannot be checked (${asFault(error, 'FILES_FAILED').message})`, remedy: null },
-    ]);
+    let lost: readonly LostData[];
+    try {
+      lost = await listLostData(deps, former, evaluated);
+    } catch (error) {
+      const { code, message } = asFault(error, 'FILES_FAILED');
+      if (code === 'NOT_PREVIEWED')
+        return new Fault(code, `it looks like a rename of ${former.stack}, whose data on the host it may not find`);
+      lost = [{ what: `data that cannot be checked (${message})`, remedy: null }];
+    }
     if (lost.length === 0) continue;
     const remedies = lost.flatMap(({ remedy }) => remedy ?? []);
     const stop = lost.some(({ isInUse }) => isInUse) ? [`run \`docker compose -p ${former.project} stop\``] : [];

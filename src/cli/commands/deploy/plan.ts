@@ -1,8 +1,10 @@
 // `windlass plan`: shows what `apply` would change, without changing anything.
 import { writeFile } from 'node:fs/promises';
+import { codeBlock } from '../../../core/markdown/markdown.ts';
 import { type Command, textFlag } from '../../command.ts';
 import { EXIT, getPlanExitCode } from '../../exit-codes.ts';
 import { formatPlan } from '../../views/plan.ts';
+import { formatPlanAsMarkdown } from '../../views/plan-markdown.ts';
 
 export const command: Command = {
   path: ['plan'],
@@ -10,6 +12,7 @@ export const command: Command = {
   usage: '[STACK…]',
   example: 'windlass plan --detailed-exitcode --source https://git.example.org/fleet.git',
   arity: [0, 10_000],
+  outputs: ['json', 'markdown'],
   flags: {
     out: { type: 'string', value: 'FILE', help: 'save the plan for `windlass apply FILE`' },
     'detailed-exitcode': {
@@ -22,11 +25,12 @@ export const command: Command = {
     const app = await openApp();
     const { result, details } = await app.deployments.plan({ stacks: args, steps: flags['steps'] === true });
     const { view, saved, steps, hasWork } = details;
+    const isMarkdown = flags['output'] === 'markdown';
     if (json) io.json(result);
-    else io.print(formatPlan(io, view));
+    else io.print(isMarkdown ? formatPlanAsMarkdown(io, view) : formatPlan(io, view));
     if (steps !== null) {
       if (json) io.log(`\n${steps}`);
-      else io.print(`\n${steps}`);
+      else io.print(`\n${isMarkdown ? codeBlock(steps) : steps}`);
     }
     const out = textFlag(flags, 'out');
     if (out !== undefined) {

@@ -8,6 +8,7 @@ import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { openCloneService, tryOpenCloneService } from '../../signing.ts';
+import { formatCheckMarkdown } from '../../views/check-markdown.ts';
 import { formatDiagnostic } from '../../views/diagnostic.ts';
 import { formatPlan } from '../../views/plan.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
@@ -18,8 +19,9 @@ export const command: Command = {
   details:
     'Validates HEAD and reports missing approvals and changes to trust/. Needs a clone with full history. Passing does not guarantee that a request runs: only the controller knows about revoked keys, used requests and rewritten history.',
   usage: '',
-  example: 'windlass check >> "$GITHUB_STEP_SUMMARY"',
+  example: 'windlass check -o markdown >> "$GITHUB_STEP_SUMMARY"',
   arity: [0, 0],
+  outputs: ['json', 'markdown'],
   flags: {
     plan: {
       type: 'boolean',
@@ -43,6 +45,7 @@ export const command: Command = {
     const errors = diagnostics.filter((diagnostic) => diagnostic.severity === 'error');
     for (const line of details.reading ? formatStatusReading(details.reading) : []) io.log(line);
     if (json) io.json(result);
+    else if (flags['output'] === 'markdown') io.print(formatCheckMarkdown(io, result, details));
     else {
       for (const diagnostic of sortDiagnosticsByPosition(diagnostics))
         io.log(`${formatDiagnostic(io.stderrPainter, diagnostic)}\n`);
