@@ -1,5 +1,5 @@
 // Formats the result of `check` for `-o markdown`.
-import type { RequestRow } from '../../app/clone/check-pull-request.ts';
+import type { CheckedRequest } from '../../app/published/check-outcomes.ts';
 import type { PullRequestDetails, PullRequestResult } from '../../app/stacks/check.ts';
 import { code, joinBlocks, list, table, text } from '../../core/markdown/markdown.ts';
 import { formatDiagnosticsMarkdown } from '../../core/markdown/plan.ts';
@@ -7,10 +7,11 @@ import { plural } from '../../core/plural.ts';
 import { getTrustHelp } from '../../core/trust/authorisation-codes.ts';
 import type { Io } from '../io.ts';
 import { formatPlanAsMarkdown } from './plan-markdown.ts';
+import { formatStatusReading } from './published-status.ts';
 
 const formatNames = (names: readonly string[]): string => names.map(code).join(', ');
 
-const formatRequestRow = (row: RequestRow): readonly string[] => [
+const formatRequestRow = (row: CheckedRequest): readonly string[] => [
   code(row.id) + (row.on === null ? '' : ` (already on ${code(row.on)})`),
   text(`${row.state}, ${row.reason}${row.detail ? `: ${row.detail}` : ''}`),
   code(row.asked ?? ''),
@@ -18,9 +19,10 @@ const formatRequestRow = (row: RequestRow): readonly string[] => [
   row.missing > 0 ? `${row.missing} of ${formatNames(row.mayStillSign)}` : '',
 ];
 
-const listRequestNotes = (row: RequestRow): readonly string[] =>
+const listRequestNotes = (row: CheckedRequest): readonly string[] =>
   [
     ...(row.missing > 0 ? [`to approve it, run ${code(`windlass approve ${row.id} --push`)}`] : []),
+    ...(row.outcome.state === 'unknown' ? [] : [text(`the controller reports it as ${row.outcome.state}`)]),
     ...row.doubts.map((doubt) => `**Warning:** ${text(doubt)}`),
     ...(row.state === 'refused' ? [text(getTrustHelp(row.reason as Parameters<typeof getTrustHelp>[0]))] : []),
   ].map((note) => `${code(row.id)}: ${note}`);
@@ -51,6 +53,7 @@ export function formatCheckMarkdown(
       ? table(['Request', 'State', 'Requested by', 'Approved by', 'Missing'], requests.map(formatRequestRow))
       : null,
     list(requests.flatMap(listRequestNotes)),
+    list((details.reading ? formatStatusReading(details.reading) : []).map(text)),
     details.view && formatPlanAsMarkdown(io, details.view),
   ]);
 }

@@ -30,6 +30,9 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
   const { name } = evaluation;
   if (evaluation.kind === 'invalid') {
     const denied = findNotPreviewed(evaluation.diagnostics);
+    // These errors hold whatever the file that was not read contains.
+    const certain = evaluation.diagnostics.filter(({ code }) => /^(?:YAML_|SPEC_INVALID)/.test(code));
+    if (denied && certain.length > 0) return { name, outcome: 'invalid', diagnostics: certain };
     // The loader puts the file's name first.
     if (denied) return reportNotPreviewed(name, denied.summary.replace(/^(.*?): (.*)$/, '$2 ($1)'));
     return { name, outcome: 'invalid', diagnostics: evaluation.diagnostics };

@@ -34,6 +34,10 @@ describe('windlass check', () => {
       code: 5,
       out: expect.stringMatching(/missing 2 of bert, cleo: `windlass approve one`/),
     });
+    expect(check('-o', 'markdown')).toMatchObject({
+      code: 5,
+      out: expect.stringMatching(/^### Check: 1 stack, 0 errors, 1 request\n[\s\S]*\| 2 of `bert`, `cleo` \|/),
+    });
     await people.runAs('bert', 'approve', 'one');
     await people.runAs('cleo', 'approve', 'one');
     const { code, out } = check('-o', 'json');

@@ -46,7 +46,7 @@ it.each<[string, Files, string[]]>([
   [
     'a rollback',
     {
-      [SHOP]: compose('healthcheck: { test: ["CMD", "false"], interval: 1s, retries: 1 }'),
+      [SHOP]: compose('command: ["false"]\n    restart: always'),
       'stacks/shop/stack.yaml': stackFile('onFailure: rollback'),
     },
     ['failure', 'shop rolled back'],

@@ -67,6 +67,10 @@ it('does not preview a stack whose .env is in the overlay, and ignores it when a
   expect((await preview(() => ({ 'stacks/blog/compose.yaml': compose() }), '.env')).outcomes).toEqual(['changed']);
 });
 
+it('still reports a syntax error in a stack whose .env is in the overlay', async () => {
+  expect((await preview(() => ({ [SHOP]: 'services: [' }), '.env')).outcomes).toEqual(['invalid']);
+});
+
 it('opens no secret reference, and runs no hook, build or pull', async () => {
   const { outcomes, sim } = await preview(() => ({
     [SHOP]: compose('environment: { A: "$A$B$C" }\n    pull_policy: always', '  job:\n    build: .\n'),
