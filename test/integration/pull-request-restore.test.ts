@@ -158,7 +158,6 @@ beforeAll(async () => {
 
   writeOrders('original');
   archive = await runOnHost('backup', STACK);
-  // STATUS_KEY
   await until(
     () => runAs('anna', 'windlass', 'backups', 'list', STACK, '-o', 'json').catch(String),
     (listed) => listed.includes(archive),
