@@ -2,7 +2,7 @@
 import { code, codeBlock, joinBlocks, list, text } from '../../core/markdown/markdown.ts';
 import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
 import { diffPolicies } from '../../core/trust/policy/describe-policy.ts';
-import { type PolicyChain, resolvePolicyChain } from '../../core/trust/policy/policy-chain.ts';
+import { type PolicyChain, type PolicyDrift, resolvePolicyChain } from '../../core/trust/policy/policy-chain.ts';
 import { hashFileBytes, parsePolicyPath, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readBoundedFile } from '../trust/bounded-file.ts';
@@ -54,7 +54,7 @@ export async function describePolicySection(input: SectionInput): Promise<Sectio
   if (changes.length === 0) return null;
 
   const { drift } = chain;
-  const isUnsigned = drift?.reason === 'policy-unsigned' && proposed.has(policyPath(drift.version));
+  const unsigned = drift?.reason === 'policy-unsigned' ? proposed.get(policyPath(drift.version)) : undefined;
   const isWaiting = [...proposed.keys()].some((path) => (parsePolicyPath(path) ?? 0) > (chain.effective?.version ?? 0));
   const state = changes.some(({ isRefused }) => isRefused) ? 'failure' : isWaiting ? 'pending' : 'success';
   const description = {
@@ -74,11 +74,16 @@ export async function describePolicySection(input: SectionInput): Promise<Sectio
       `### ${description}`,
       list(changes.map(formatChange)),
       await formatDifferences(deps, head, proposed),
-      isUnsigned ? `Signed by: ${drift.signed.map(code).join(', ') || 'nobody yet'}. Each admin signs with:` : null,
-      isUnsigned ? codeBlock(`windlass trust policy sign ${drift.version} --push`, 'sh') : null,
+      drift && unsigned ? formatSigning(drift, unsigned) : null,
     ]),
   };
 }
+
+const formatSigning = ({ version, signed }: PolicyDrift, bytes: Uint8Array): string =>
+  joinBlocks([
+    `Signed by ${signed.map(code).join(', ') || 'nobody yet'}. Sign in your own clone:`,
+    codeBlock(`windlass trust policy sign ${version} --sha256 ${hashFileBytes(bytes).slice(0, 16)} --push`, 'sh'),
+  ]);
 
 function isInEffect({ chain }: PolicySnapshot, path: string, files: TrustFiles): boolean {
   const [version, bytes] = [parsePolicyPath(path), files.get(path)];
