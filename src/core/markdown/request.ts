@@ -59,7 +59,7 @@ export function formatRequest(view: RequestView): string {
     table(['Request', code(id)], listRows(view)),
     formatLosses(summary),
     hasEnded ? `**Results**\n\n${list(items.map((item) => `${code(item.item)} ${text(item.state)}`))}` : null,
-    state === 'awaitingApprovals' ? formatCommands(id) : null,
+    state === 'awaitingApprovals' ? formatCommands(summary) : null,
   ]);
 }
 
@@ -123,9 +123,10 @@ function formatLosses({ discards, state, isFinished, kind }: RequestSummary): st
   return `**What will be lost**\n\n${list(lines.map(text))}`;
 }
 
-const formatCommands = (id: string): string =>
+/** The hash makes the command sign only the content that the comment describes. */
+const formatCommands = ({ id, subject }: RequestSummary): string =>
   joinBlocks([
     'Sign in your own clone. A review on this page does not count.',
-    codeBlock(`windlass approve ${id} --push`, 'sh'),
+    codeBlock(`windlass approve ${id} --push${subject === null ? '' : ` --sha256 ${subject.slice(0, 16)}`}`, 'sh'),
     `To stop the request, run ${code(`windlass reject ${id} --push`)}.`,
   ]);

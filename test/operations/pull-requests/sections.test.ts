@@ -47,9 +47,6 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
     return ctx.reader.read(tip);
   };
   const branchTip = (await accept()).revision.commit;
-  // Git dates have whole seconds, and a statement must not be dated before the ledger.
-  const second = Math.floor(Date.now() / 1000);
-  await expect.poll(() => Math.floor(Date.now() / 1000), { timeout: 5_000 }).toBeGreaterThan(second);
   people.git('switch', '-q', '-c', 'change');
   return {
     people,
@@ -73,8 +70,12 @@ async function setUp(provide: SectionProvider, { hasAnchor = true } = {}) {
   };
 }
 
-const request = (people: SigningFixture, reason = 'closed') =>
-  people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--id', ID, '--reason', reason);
+async function request(people: SigningFixture, reason = 'closed'): Promise<void> {
+  // Git dates have whole seconds, and a statement must not be dated before the ledger.
+  const second = Math.floor(Date.now() / 1000);
+  await expect.poll(() => Math.floor(Date.now() / 1000), { timeout: 5_000 }).toBeGreaterThan(second);
+  await people.runAs('anna', 'request', 'purge', 'shop', '--volumes', 'all', '--id', ID, '--reason', reason);
+}
 
 it('follows a request from its signatures through a squash to its removal', async () => {
   const { people, deps, describe, squash } = await setUp(createRequestSection());
@@ -110,8 +111,8 @@ it('does not show the outcome of an earlier request with the same ID', async () 
   const { people, deps, describe } = await setUp(createRequestSection());
   await request(people);
   const earlier = { id: ID, subject: '0'.repeat(64), reason: '', detail: '', sinceMs: 0, history: [] };
-  deps.trust?.ledger?.putSnapshot({ ...earlier, chart: 1, state: 'succeeded' });
-  expect((await describe())?.state).toBe('failure');
+  deps.trust?.ledger?.putSnapshot({ ...earlier, chart: 1, state: 'rejected' });
+  expect(await describe()).toMatchObject({ state: 'failure', description: expect.stringContaining('already used') });
 });
 
 it.each([
