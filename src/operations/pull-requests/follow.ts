@@ -24,7 +24,10 @@ export class PullRequestFollower {
     this.#key = `${forge.repository}:${branch}:`;
   }
 
-  /** Returns the open pull requests and the merged ones whose outcome is not final. `tip` is the accepted commit. */
+  /**
+   * Returns the open pull requests, the merged ones whose outcome is not final, and one last time those that were
+   * closed, which often directly follows a rejection. `tip` is the accepted commit.
+   */
   async list(tip: string, signal: AbortSignal): Promise<readonly FollowedPullRequest[]> {
     const { pullRequests, pullRequestScans } = this.#deps.state.source;
     const scanned = pullRequestScans.get(this.#key) ?? tip;
@@ -38,16 +41,19 @@ export class PullRequestFollower {
     }
     await this.#findMerges(scanned, tip, signal);
     const openNumbers = new Set(open.map(({ number }) => number));
-    for (const { number, merge, branchTip } of pullRequests.list(this.#key)) {
+    const closed: FollowedPullRequest[] = [];
+    for (const record of pullRequests.list(this.#key)) {
+      const { number, merge, branchTip } = record;
       if (merge) {
         if (this.#deps.clock.nowMs() - merge.seenAtMs > MAX_FOLLOW_MS) this.delete(number);
       } else if (!openNumbers.has(number)) {
         const pull = await this.#forge.getPullRequest(number, signal);
         if (pull && pull.state !== 'closed' && this.#isWanted(pull)) this.#store(pull, branchTip);
         else this.delete(number);
+        if (pull?.state === 'closed' && record.hasComment) closed.push(record);
       }
     }
-    return pullRequests.list(this.#key).toSorted((a, b) => b.number - a.number);
+    return [...pullRequests.list(this.#key), ...closed].sort((a, b) => b.number - a.number);
   }
 
   /** Call this before the first comment is written. */

@@ -154,12 +154,15 @@ it.each(['squash', 'merge', 'fast-forward'])(
   },
 );
 
-it('drops a closed pull request', async () => {
+it('updates a closed pull request one last time', async () => {
   const { sim, forge, branch, wait } = await start();
   forge.open({ headCommit: branch({ a: '' }) });
   await wait();
   forge.update(1, { state: 'closed' });
+  section.mockClear().mockResolvedValue({ markdown: 'rejected', state: 'failure', description: '' });
   await wait();
+  expect(section).toHaveBeenCalledOnce();
+  expect(forge.commentsOn(1)).toEqual([expect.stringContaining('rejected')]);
   expect(sim.deps.state.source.pullRequests.list()).toEqual([]);
 });
 
