@@ -1,6 +1,6 @@
 // Tests that the commands in the guides to approvals parse, and that the walkthrough works from start to finish.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -52,7 +52,7 @@ it('shows a whole windlass.yaml that is valid', () => {
   expect(value).toMatchObject({ kind: 'Controller', trust: { deploy: 'none', anchor: { ref: 'refs/heads/main' } } });
 });
 
-describe('following the walkthrough', () => {
+describe('following the guide', () => {
   const findBlock = (heading: string, command: string): string => {
     const section = text.slice(text.indexOf(`\n${heading}\n`));
     const found = [...section.matchAll(/```sh\n([\s\S]*?)```/g)].find(([, block]) => block?.includes(command));
@@ -60,14 +60,18 @@ describe('following the walkthrough', () => {
   };
   /** Splits a block at the comments that state who runs each part. */
   const parts = (block: string): readonly string[] => block.split(/^(?=# )/m);
+  /** No controller runs here, so there is no status document in which to look up `latest`. */
+  const withFullId = (script: string): string => script.replace('--archive latest', `--archive ${'4b'.repeat(32)}`);
+  const ready = { code: 0, out: expect.stringContaining('state      ready') };
 
-  it('gets a request ready, also with `trust.deploy: head`, whether a user or the forge merges', () => {
+  /** Creates a bare repository with one stack, a clone for each signer, and one for a forge that has no signing key. */
+  function createFleet(signers: readonly string[]) {
     const folder = mkdtempSync(join(tmpdir(), 'wl-page-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const inFolder = (...path: readonly string[]): string => join(folder, ...path);
     mkdirSync(inFolder('bin'));
     // The wrapper adds --yes, because there is no terminal.
-    const yes = 'case "$1" in request|approve) set -- "$@" --yes;; esac';
+    const yes = 'case "$1 $3" in request\\ *|approve\\ *|"trust sign") set -- "$@" --yes;; esac';
     writeFileSync(inFolder('bin/windlass'), `#!/bin/sh\n${yes}\nexec "${process.execPath}" "${PROGRAM}" "$@"\n`, {
       mode: 0o755,
     });
@@ -82,79 +86,94 @@ describe('following the walkthrough', () => {
       const { status, stdout, stderr } = spawnSync('bash', ['-ec', script], { cwd, env, encoding: 'utf8' });
       return { code: status, out: stdout.trim(), err: stderr };
     };
-    const runAs = (user: string, script: string): string => {
-      const { code, out, err } = sh(user, inFolder(user, 'fleet'), script);
+    const runAs = (user: string, script: string, cwd = inFolder(user, 'fleet')): string => {
+      const { code, out, err } = sh(user, cwd, script);
       expect([user, script, code, code === 0 ? '' : err]).toEqual([user, script, 0, '']);
       return out;
     };
-
-    const [userSetup = '', fleetSetup = ''] = parts(findBlock('## Set up', 'windlass trust init'));
-    const people = ['forge', 'anna', 'bert', 'cleo'];
-    for (const user of people) {
+    for (const user of ['forge', ...signers]) {
       mkdirSync(inFolder(user, '.ssh'), { recursive: true, mode: 0o700 });
-      const key = `ssh-keygen -q -t ed25519 -N "" -f ${inFolder(user, '.ssh/id_ed25519')}`;
       const name = `git config --global user.name ${user}; git config --global user.email ${user}@example.org`;
-      // The forge has no signing key.
-      expect(sh(user, folder, user === 'forge' ? name : `${key}; ${name}; ${userSetup}`).code).toBe(0);
-      if (user === 'forge') {
-        const begin =
-          'mkdir -p stacks/shop && printf "services: { web: { image: nginx } }\\n" > stacks/shop/compose.yaml';
-        const bare = `git init -q --bare -b main ${inFolder('fleet.git')} && git clone -q ${inFolder('fleet.git')} fleet && cd fleet`;
-        const push = 'git add . && git commit -q -m Begin && git push -q origin HEAD:main';
-        expect(sh(user, inFolder(user), `${bare} && git switch -q -C main && ${begin} && ${push}`)).toMatchObject({
-          code: 0,
-        });
-      } else sh(user, inFolder(user), `git clone -q ${inFolder('fleet.git')} fleet`);
+      const key = `ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/id_ed25519; ${findBlock('## Set up', 'git config')}`;
+      const create = user === 'forge' ? 'git init -q --bare -b main ../fleet.git' : key;
+      runAs(user, `${name}\n${create}\ngit clone -q ../fleet.git fleet`, inFolder(user));
+      const stack = 'mkdir -p stacks/shop; echo "services: { web: { image: nginx } }" > stacks/shop/compose.yaml';
+      if (user === 'forge')
+        runAs(user, `git switch -q -C main; ${stack}; git add .; git commit -q -m Begin; git push -q -u origin main`);
     }
-    for (const [file, user] of [
-      ['anna.pub', 'anna'],
-      ['bert.pub', 'bert'],
-      ['cleo.asc', 'cleo'],
-    ] as const)
-      cpSync(inFolder(user, '.ssh/id_ed25519.pub'), inFolder('anna/fleet', file));
-    runAs('anna', fleetSetup);
-
-    writeFileSync(inFolder('revoked'), '');
-    const anchor = readFileSync(inFolder('anna/anchor.txt'), 'utf8').replace(/^[\s\S]*?(?= {2}anchor:)/, '');
-    const [, sample = ''] = /```yaml\n(apiVersion[\s\S]*?)```/.exec(text) ?? [];
-    const config = sample.replace('/etc/windlass/revoked', inFolder('revoked')).replace(/ {2}anchor:[\s\S]*/, anchor);
-    writeFileSync(inFolder('windlass.yaml'), config);
-    writeFileSync(inFolder('head.yaml'), config.replace('deploy: none', 'deploy: head'));
     const controller = (command: string, { file = 'windlass.yaml', state = 'state', source = 'fleet.git' } = {}) =>
-      sh(
-        'forge',
-        folder,
-        `windlass ${command} --config ${file} --state ${inFolder(state)} --source ${inFolder(source)}`,
-      );
-    // `windlass run` would accept the first commit that it sees.
-    expect(controller(`trust accept ${runAs('anna', 'git rev-parse HEAD')}`).code).toBe(0);
+      sh('forge', folder, `windlass ${command} --config ${file} --state ${inFolder(state)} --source ${inFolder(source)}`);
+    const findBranch = (): string =>
+      runAs('forge', "git pull -q --prune; git branch -r --format='%(refname:short)' --no-merged main");
+    return {
+      inFolder,
+      runAs,
+      controller,
+      findBranch,
+      squash(): void {
+        const branch = findBranch();
+        const push = `git push -q origin main :${branch.replace('origin/', '')}`;
+        runAs('forge', `git merge -q --squash ${branch}; git commit -q -m Squash; ${push}`);
+      },
+      installAnchor(): void {
+        writeFileSync(inFolder('revoked'), '');
+        const anchor = readFileSync(inFolder('anna/anchor.txt'), 'utf8').replace(/^[\s\S]*?(?= {2}anchor:)/, '');
+        const [, sample = ''] = /```yaml\n(apiVersion[\s\S]*?)```/.exec(text) ?? [];
+        const config = sample.replace('/etc/windlass/revoked', inFolder('revoked')).replace(/ {2}anchor:[\s\S]*/, anchor);
+        writeFileSync(inFolder('windlass.yaml'), config);
+        writeFileSync(inFolder('head.yaml'), config.replace('deploy: none', 'deploy: head'));
+        // `windlass run` would accept the first commit that it sees.
+        expect(controller(`trust accept ${runAs('forge', 'git pull -q; git rev-parse HEAD')}`).code).toBe(0);
+      },
+    };
+  }
 
-    const [leave = '', ask = '', approve = ''] = parts(findBlock('## Request and approve', 'windlass request purge'));
-    runAs('anna', leave);
-    runAs('anna', ask);
-    const [file = ''] = readdirSync(inFolder('anna/fleet/requests'));
-    const id = file.replace('.yaml', '');
-    for (const user of ['bert', 'cleo']) runAs(user, approve.replace('purge-shop-20261201-4f2a', id));
-    expect(runAs('cleo', 'git log --format=%B%x00 --no-walk=unsorted origin/main')).toContain('Retire the shop');
+  it('gets the request of one person ready with one command', () => {
+    const { runAs, controller, installAnchor } = createFleet(['anna']);
+    runAs('anna', findBlock('## One person', 'windlass trust init'));
+    installAnchor();
+    const [command = ''] = findBlock('## One person', 'windlass request').split('\n');
+    const id = runAs('anna', withFullId(command));
+    expect(controller(`requests ${id}`)).toMatchObject(ready);
+  }, 300_000);
 
-    const ready = { code: 0, out: expect.stringContaining('state      ready'), err: '' };
+  it("gets a team's request ready, also with `trust.deploy: head`, and replaces a lost key", () => {
+    const { inFolder, runAs, controller, findBranch, squash, installAnchor } = createFleet(['anna', 'bert', 'cleo']);
+    for (const file of ['anna.pub', 'bert.pub', 'cleo.asc'])
+      cpSync(inFolder(file.slice(0, 4), '.ssh/id_ed25519.pub'), inFolder('anna/fleet', file));
+    runAs('anna', findBlock('## A team', 'windlass trust init'));
+    squash();
+    installAnchor();
+
+    const [ask = '', approve = ''] = parts(findBlock('## A team', 'windlass request restore'));
+    const id = runAs('anna', withFullId(ask));
+    for (const user of ['bert', 'cleo']) runAs(user, approve.replace('restore-shop-20261201-4f2a', id));
+
     cpSync(inFolder('fleet.git'), inFolder('copy.git'), { recursive: true });
     cpSync(inFolder('state'), inFolder('copy-state'), { recursive: true });
+    const mergeInClone = findBlock('## Merge in a clone', 'git merge').replace(/origin\/\S+/, findBranch());
+    const setRemote = (name: string) => `git remote set-url origin ${inFolder(name)}`;
+    runAs('cleo', `${setRemote('copy.git')}\n${mergeInClone}\n${setRemote('fleet.git')}`);
     const inClone = { file: 'head.yaml', state: 'copy-state', source: 'copy.git' };
-    runAs(
-      'bert',
-      `git remote set-url origin ${inFolder('copy.git')}\n${findBlock('## Merge in a clone', 'git merge')}`,
-    );
     expect(controller(`requests ${id}`, inClone)).toMatchObject(ready);
 
-    runAs(
-      'forge',
-      'git pull -q && git merge -q --no-ff -m "Merge pull request 1" origin/ask/purge-shop && git push -q',
-    );
+    squash();
     expect(controller(`requests ${id}`)).toMatchObject(ready);
     const stuck = controller(`requests ${id}`, { file: 'head.yaml' });
     expect(stuck.err).toMatch(/not accepted \(NotVerified: .*git commit -S --allow-empty/s);
-    runAs('anna', findBlock('## After an unsigned commit', '--allow-empty'));
+    runAs('bert', findBlock('## After an unsigned commit', '--allow-empty'));
     expect(controller(`requests ${id}`, { file: 'head.yaml' })).toMatchObject(ready);
+
+    const readKey = (path: string): string => readFileSync(inFolder(path), 'utf8').split(' ')[1] ?? '';
+    cpSync(inFolder('anna/fleet/anna.pub'), inFolder('revoked'));
+    runAs('anna', 'ssh-keygen -q -t ed25519 -N "" -f ~/new');
+    const [draft = '', propose = '', sign = ''] = parts(findBlock('## Key loss', 'windlass trust policy'));
+    runAs('bert', draft);
+    const policy = inFolder('bert/fleet/trust/policy/v0002.yaml');
+    writeFileSync(policy, readFileSync(policy, 'utf8').replace(readKey('revoked'), readKey('anna/new.pub')));
+    runAs('bert', propose);
+    runAs('cleo', sign);
+    squash();
+    expect(JSON.parse(controller('trust status -o json').out)).toMatchObject({ policy: { version: 2 }, drift: null });
   }, 300_000);
 });
