@@ -102,7 +102,11 @@ describe('following the guide', () => {
         runAs(user, `git switch -q -C main; ${stack}; git add .; git commit -q -m Begin; git push -q -u origin main`);
     }
     const controller = (command: string, { file = 'windlass.yaml', state = 'state', source = 'fleet.git' } = {}) =>
-      sh('forge', folder, `windlass ${command} --config ${file} --state ${inFolder(state)} --source ${inFolder(source)}`);
+      sh(
+        'forge',
+        folder,
+        `windlass ${command} --config ${file} --state ${inFolder(state)} --source ${inFolder(source)}`,
+      );
     const findBranch = (): string =>
       runAs('forge', "git pull -q --prune; git branch -r --format='%(refname:short)' --no-merged main");
     return {
@@ -119,7 +123,9 @@ describe('following the guide', () => {
         writeFileSync(inFolder('revoked'), '');
         const anchor = readFileSync(inFolder('anna/anchor.txt'), 'utf8').replace(/^[\s\S]*?(?= {2}anchor:)/, '');
         const [, sample = ''] = /```yaml\n(apiVersion[\s\S]*?)```/.exec(text) ?? [];
-        const config = sample.replace('/etc/windlass/revoked', inFolder('revoked')).replace(/ {2}anchor:[\s\S]*/, anchor);
+        const config = sample
+          .replace('/etc/windlass/revoked', inFolder('revoked'))
+          .replace(/ {2}anchor:[\s\S]*/, anchor);
         writeFileSync(inFolder('windlass.yaml'), config);
         writeFileSync(inFolder('head.yaml'), config.replace('deploy: none', 'deploy: head'));
         // `windlass run` would accept the first commit that it sees.
