@@ -3,30 +3,26 @@ import { randomBytes } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
 import { type AuthorisationCode, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
-import { hashFileBytes, type PolicyVersion } from '../../core/trust/policy/policy-file.ts';
+import type { PolicyVersion } from '../../core/trust/policy/policy-file.ts';
 import { loadPolicySigners } from '../../core/trust/policy/policy-signers.ts';
-import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
-import { requestPath } from '../../core/trust/request/request-file.ts';
-import { findLaterRemoval, findRemovals } from '../../core/trust/request/request-removals.ts';
 import { findRequestRules } from '../../core/trust/request/request-rules.ts';
 import type { ReasonCode } from '../../core/trust/signature/signature-reasons.ts';
 import {
-  findMentionedSubjects,
   formatStatement,
   type StatementClaims,
   type StatementType,
-  type StatementVerification,
   verifyStatement,
 } from '../../core/trust/statement.ts';
-import { detectRequestReuse, type RequestReuse } from '../../operations/trust/request-reuse.ts';
 import type { Clone, CloneFile, FileChange, SigningConfig } from '../../ports/clone.ts';
 import { type CloneAuthority, readTrustAtCommit } from './authority.ts';
 import { type DeclaredVolumes, readDeclaredVolumes } from './declared-volumes.ts';
+import { type CloneRequestEvaluation, evaluateInClone } from './evaluate-in-clone.ts';
 import { listTrustChanges, type TrustChanges } from './trust-changes.ts';
 
 export type { Clone, CloneFile, SigningConfig } from '../../ports/clone.ts';
 export type { CloneRemote, PushInput } from '../../ports/clone-remote.ts';
+export type { CloneRequestEvaluation } from './evaluate-in-clone.ts';
 
 const NONCE_BYTES = 16;
 
@@ -56,11 +52,6 @@ export interface StatementResult {
   readonly again?: string;
 }
 
-/** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
-export interface CloneRequestEvaluation extends RequestEvaluation, RequestReuse {
-  readonly bytes: Uint8Array;
-}
-
 export interface StatementInput {
   readonly type: StatementType;
   /** The SHA-256 of the request or policy file, in hex. */
@@ -81,7 +72,7 @@ export interface StatementInput {
 export class CloneService {
   readonly clone: Clone;
   readonly #nowMs: () => number;
-  #history: { readonly commit: string; readonly changes: readonly FileChange[] } | null = null;
+  readonly #histories = new Map<string, readonly FileChange[]>();
 
   constructor(clone: Clone, nowMs: () => number = Date.now) {
     this.clone = clone;
@@ -182,61 +173,15 @@ export class CloneService {
   /** Evaluates a request against the statements in this clone. Returns null if HEAD has no such request. */
   async evaluate(authority: CloneAuthority, id: string): Promise<CloneRequestEvaluation | null> {
     const { commit } = await this.requireHead();
-    const { anchor, policy, signers } = authority;
-    const file = await this.clone.file(commit, requestPath(id));
-    if (file === null) return null;
-    const now = new Date(this.#nowMs());
-    const objects = await this.clone.statements(commit);
-    const readings = await Promise.all(
-      objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs)),
+    return evaluateInClone(this.clone, authority, { commit, id, nowMs: this.#nowMs() }, (tip) =>
+      this.#readHistory(tip),
     );
-    if (this.#history?.commit !== commit)
-      this.#history = { commit, changes: await this.clone.history(commit, 'requests') };
-    const echoes = await detectRequestReuse(this.clone, this.#history.changes, {
-      commit,
-      id,
-      bytes: file.bytes,
-      statements: objects,
-    });
-    // A request on another branch is also cancelled by a removal on the tracked branch.
-    const descends = (later: string, earlier: string): Promise<boolean> => this.clone.descends(later, earlier);
-    const tracked = authority.commit === commit ? [] : await this.clone.history(authority.commit, 'requests');
-    const removals = await findRemovals([...this.#history.changes, ...tracked], file, descends);
-    const laterRemovals: (string | undefined)[] = [];
-    for (const object of objects)
-      laterRemovals.push(
-        findMentionedSubjects(object).includes(hashFileBytes(file.bytes))
-          ? await findLaterRemoval(removals, object, descends)
-          : undefined,
-      );
-    const evaluation = evaluateRequest({
-      path: file.path,
-      bytes: file.bytes,
-      tip: {
-        tip: commit,
-        // Only the controller knows its genesis, which commits were accepted and which requests were claimed.
-        descendsFromGenesis: true,
-        descendsFromAccepted: true,
-        isRegularBlob: true,
-      },
-      statements: readings.map((reading, index) => ({
-        reading,
-        firstSeenMs: estimateFirstSeen(reading, now.getTime(), index),
-        isAfterBeginning: true,
-        laterRemoval: laterRemovals[index],
-      })),
-      policy,
-      anchor,
-      spent: {
-        ids: new Set(),
-        subjects: new Set(),
-        nonces: new Set(),
-        sinceMs: 0,
-      },
-      duplicates: echoes.twins,
-      nowMs: now.getTime(),
-    });
-    return { ...evaluation, ...echoes, bytes: file.bytes };
+  }
+
+  async #readHistory(commit: string): Promise<readonly FileChange[]> {
+    const changes = this.#histories.get(commit) ?? (await this.clone.history(commit, 'requests'));
+    this.#histories.set(commit, changes);
+    return changes;
   }
 
   /**
@@ -335,10 +280,4 @@ export class CloneService {
           : evaluation.state !== 'refused' || evaluation.reason === 'request-copied';
     return counts ? { oid, principal, lacks: null } : refuse(evaluation.reason, evaluation.detail);
   }
-}
-
-/** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
-function estimateFirstSeen(reading: StatementVerification, nowMs: number, index: number): number {
-  const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
-  return datedMs - index / 1_000;
 }

@@ -1,6 +1,5 @@
 // The Clone port. It commits with git plumbing, so hooks, templates and staged changes cannot alter a signed statement.
-import { lstat, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { lstat, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type {
@@ -19,18 +18,15 @@ import { type Run, run } from '../../process/run.ts';
 import { FOLDER_HISTORY_ARGUMENTS, parseFolderHistory } from '../folder-history.ts';
 import { createStatusReader } from '../status/status-reader.ts';
 import { parseTagListing, TAG_LISTING_FORMAT } from '../tag-listing.ts';
+import { type BatchObject, dropOversized, MAX_FILE_BYTES, readFiles, readObjects } from './read-objects.ts';
 import { openRemote } from './remote.ts';
 import { type CloneGit, openCloneGit, tailGitOutput } from './run-git.ts';
 import { readSigningSetup } from './signing-key.ts';
+import { writeCommit } from './write-commit.ts';
 
-const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_STATEMENTS = 20_000;
-/** Larger commits and tags are not treated as statements. */
-const MAX_STATEMENT_BYTES = 1024 * 1024;
-const MAX_OBJECTS_BYTES = 256 * 1024 * 1024;
 /** These entries exist in the git directory during a merge, cherry-pick, revert or rebase. */
 const IN_PROGRESS_MARKERS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'rebase-merge', 'rebase-apply'];
-const REGULAR_FILE_MODE = /^100(?:644|755)$/;
 const TRAILER = '^Windlass-Type: ';
 
 export interface CloneOptions {
@@ -82,12 +78,6 @@ async function isInsideClone(folder: string): Promise<boolean> {
 export const openCurrentClone = (): Promise<Clone> => openClone({ folder: process.cwd(), run, env: process.env });
 
 const trimNewline = (text: string): string => text.replace(/\n$/, '');
-
-interface BatchObject {
-  readonly oid: string;
-  readonly type: string;
-  readonly bytes: Uint8Array;
-}
 
 const isCommitOrTag = (object: BatchObject): object is CloneObject => object.type === 'commit' || object.type === 'tag';
 
@@ -144,11 +134,11 @@ class GitClone implements Clone {
   }
 
   async file(commit: string, path: string): Promise<CloneFile | null> {
-    return (await this.#readFiles(commit, path)).find((file) => file.path === path) ?? null;
+    return (await readFiles(this.#git, commit, path)).find((file) => file.path === path) ?? null;
   }
 
   files(commit: string, folder: string): Promise<readonly CloneFile[]> {
-    return this.#readFiles(commit, `${folder}/`);
+    return readFiles(this.#git, commit, `${folder}/`);
   }
 
   async readWorktreeFile(path: string): Promise<Uint8Array | null> {
@@ -255,22 +245,12 @@ class GitClone implements Clone {
     ]);
     const listedTags = new Map(parseTagListing(tags.stdout.split('\n')).map((tag) => [tag.oid, tag]));
     const oids = [...listedTags.keys(), ...commits.stdout.split('\n').filter((line) => line !== '')];
-    const objects = await this.#readObjects(await this.#dropOversized(oids));
+    const objects = await readObjects(this.#git, await dropOversized(this.#git, oids));
     return objects.filter(isCommitOrTag).map((object) => ({ ...object, ...listedTags.get(object.oid) }));
   }
 
-  /** Drops oversized objects, so that one of them cannot make the whole batch fail. */
-  async #dropOversized(oids: readonly string[]): Promise<readonly string[]> {
-    if (oids.length === 0) return [];
-    const { stdout } = await this.#git.run(['cat-file', '--batch-check'], Buffer.from(`${oids.join('\n')}\n`));
-    return stdout.split('\n').flatMap((line) => {
-      const [, oid = '', size = ''] = /^([0-9a-f]{40}) [a-z]+ (\d+)$/.exec(line) ?? [];
-      return oid !== '' && Number(size) <= MAX_STATEMENT_BYTES ? [oid] : [];
-    });
-  }
-
   async object(oid: string): Promise<CloneObject | null> {
-    return (await this.#readObjects([oid])).find(isCommitOrTag) ?? null;
+    return (await readObjects(this.#git, [oid])).find(isCommitOrTag) ?? null;
   }
 
   signing() {
@@ -297,7 +277,7 @@ class GitClone implements Clone {
   }
 
   async commit({ message, files, sign, branch }: NewCommit): Promise<string> {
-    if (this.#view) return this.#writeCommit(this.#view.commit, await this.#writeBlobs(files), { message, sign });
+    if (this.#view) return writeCommit(this.#git, this.#view.commit, await this.#writeBlobs(files), { message, sign });
     const head = await this.head();
     const ref = branch === undefined ? head.branch : `refs/heads/${branch}`;
     if (ref === null) throw new Fault('CLONE_REFUSED', 'cannot commit: check out a branch first');
@@ -305,7 +285,7 @@ class GitClone implements Clone {
     if (files.length > 0 && (await lstat(join(this.#gitDir, 'index.lock')).catch(() => null)) !== null)
       throw new Fault('CLONE_REFUSED', 'another git process is using this clone: .git/index.lock exists');
     const written = await this.#writeBlobs(files);
-    const commit = await this.#writeCommit(head.commit, written, { message, sign });
+    const commit = await writeCommit(this.#git, head.commit, written, { message, sign });
     const title = message.split('\n')[0] ?? '';
     const before = (branch === undefined ? head.commit : null) ?? '0'.repeat(40);
     await this.#git.run(['update-ref', '-m', `windlass: ${title}`, ref, commit, before]);
@@ -363,48 +343,6 @@ class GitClone implements Clone {
     return (await this.#git.tryRun(args)).exitCode === 0;
   }
 
-  async #writeCommit(
-    parent: string | null,
-    files: readonly (CloneFile & { readonly oid: string })[],
-    { message, sign }: Pick<NewCommit, 'message' | 'sign'>,
-  ): Promise<string> {
-    const tree = await this.#writeTree(parent, files);
-    const parents = parent === null ? [] : ['-p', parent];
-    const { stdout } = await this.#git.sign(
-      // Statements must not have an encoding header, which git adds for any other encoding.
-      ['-c', 'i18n.commitEncoding=UTF-8', 'commit-tree', ...(sign ? ['-S'] : []), ...parents, '-F', '-', tree],
-      message,
-      sign,
-    );
-    return trimNewline(stdout);
-  }
-
-  /**
-   * Reads the regular files at `path`. Throws CLONE_REFUSED if a blob is missing, so that its file does not appear
-   * deleted.
-   */
-  async #readFiles(commit: string, path: string): Promise<readonly CloneFile[]> {
-    const { stdout } = await this.#git.run(['ls-tree', '-lz', '--full-tree', commit, '--', path]);
-    const entries = stdout.split('\0').flatMap((line) => {
-      const [, mode = '', oid = '', size = '', name = ''] =
-        /^(\d{6}) blob ([0-9a-f]{40}) +(\S+)\t(.+)$/s.exec(line) ?? [];
-      if (REGULAR_FILE_MODE.test(mode) && !/^\d+$/.test(size)) throw createMissingBlobFault(name);
-      return REGULAR_FILE_MODE.test(mode) && Number(size) <= MAX_FILE_BYTES ? [{ oid, path: name }] : [];
-    });
-    const blobs = await this.#readObjects(entries.map(({ oid }) => oid));
-    return entries.map(({ oid, path: name }) => {
-      const blob = blobs.find((object) => object.oid === oid && object.type === 'blob');
-      if (!blob) throw createMissingBlobFault(name);
-      return { path: name, bytes: blob.bytes };
-    });
-  }
-
-  async #readObjects(oids: readonly string[]): Promise<readonly BatchObject[]> {
-    if (oids.length === 0) return [];
-    const { stdout } = await this.#git.readBytes(['cat-file', '--batch'], `${oids.join('\n')}\n`, MAX_OBJECTS_BYTES);
-    return [...parseBatchOutput(Buffer.from(stdout))];
-  }
-
   async #writeBlobs(files: readonly CloneFile[]): Promise<readonly (CloneFile & { readonly oid: string })[]> {
     const written: (CloneFile & { readonly oid: string })[] = [];
     for (const file of files) {
@@ -413,22 +351,6 @@ class GitClone implements Clone {
       written.push({ ...file, oid: trimNewline(stdout) });
     }
     return written;
-  }
-
-  /** Writes the tree of `commit` plus these files, using a temporary index. */
-  async #writeTree(commit: string | null, files: readonly (CloneFile & { readonly oid: string })[]): Promise<string> {
-    if (files.length === 0 && commit !== null)
-      return trimNewline((await this.#git.run(['rev-parse', '--verify', `${commit}^{tree}`])).stdout);
-    const scratch = await mkdtemp(join(tmpdir(), 'windlass-index-'));
-    try {
-      const git = this.#git.withIndex(join(scratch, 'index'));
-      await git.run(['read-tree', commit ?? '--empty']);
-      for (const { path, oid } of files)
-        await git.run(['update-index', '--add', '--cacheinfo', `100644,${oid},${path}`]);
-      return trimNewline((await git.run(['write-tree'])).stdout);
-    } finally {
-      await rm(scratch, { recursive: true, force: true });
-    }
   }
 
   /** Replaces the file in the working tree with the content that was just committed. */
@@ -452,23 +374,4 @@ class GitClone implements Clone {
   }
 }
 
-const createMissingBlobFault = (path: string): Fault =>
-  new Fault('CLONE_REFUSED', `the content of ${path} is missing from this clone; run \`git fetch --refetch\``);
-
 const toLiteralPathspec = (path: string): string => `:(top,literal)${path}`;
-
-/** Parses `cat-file --batch` output (`OID TYPE SIZE LF bytes LF`) and skips missing objects. */
-function* parseBatchOutput(bytes: Buffer): Generator<BatchObject> {
-  let offset = 0;
-  while (offset < bytes.length) {
-    const end = bytes.indexOf(0x0a, offset);
-    if (end < 0) return;
-    const [, oid = '', type = '', size = ''] =
-      /^([0-9a-f]{40}) ([a-z]+) (\d+)$/.exec(bytes.toString('latin1', offset, end)) ?? [];
-    offset = end + 1;
-    if (oid === '') continue;
-    const content = bytes.subarray(offset, offset + Number(size));
-    offset += Number(size) + 1;
-    yield { oid, type, bytes: Uint8Array.from(content) };
-  }
-}

@@ -1,0 +1,84 @@
+// Evaluates a request from the statements and history in a clone, without the controller's ledger.
+import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
+import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
+import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { requestPath } from '../../core/trust/request/request-file.ts';
+import { findLaterRemoval, findRemovals } from '../../core/trust/request/request-removals.ts';
+import { findMentionedSubjects, type StatementVerification, verifyStatement } from '../../core/trust/statement.ts';
+import { detectRequestReuse, type RequestReuse } from '../../operations/trust/request-reuse.ts';
+import type { Clone, FileChange } from '../../ports/clone.ts';
+import type { CloneAuthority } from './authority.ts';
+
+/** A request's evaluation, plus the duplicates and signs of earlier use found in the clone's history. */
+export interface CloneRequestEvaluation extends RequestEvaluation, RequestReuse {
+  readonly bytes: Uint8Array;
+}
+
+/** Returns null if the commit has no such request. `readHistory` lists the changes below requests/. */
+export async function evaluateInClone(
+  clone: Clone,
+  authority: CloneAuthority,
+  { commit, id, nowMs }: { readonly commit: string; readonly id: string; readonly nowMs: number },
+  readHistory: (commit: string) => Promise<readonly FileChange[]>,
+): Promise<CloneRequestEvaluation | null> {
+  const { anchor, policy, signers } = authority;
+  const file = await clone.file(commit, requestPath(id));
+  if (file === null) return null;
+  const now = new Date(nowMs);
+  const objects = await clone.statements(commit);
+  const readings = await Promise.all(
+    objects.map((object) => verifyStatement(object, signers, now, anchor.clockSkewMs)),
+  );
+  const changes = await readHistory(commit);
+  const echoes = await detectRequestReuse(clone, changes, {
+    commit,
+    id,
+    bytes: file.bytes,
+    statements: objects,
+  });
+  // A request on another branch is also cancelled by a removal on the tracked branch.
+  const descends = (later: string, earlier: string): Promise<boolean> => clone.descends(later, earlier);
+  const tracked = authority.commit === commit ? [] : await readHistory(authority.commit);
+  const removals = await findRemovals([...changes, ...tracked], file, descends);
+  const laterRemovals: (string | undefined)[] = [];
+  for (const object of objects)
+    laterRemovals.push(
+      findMentionedSubjects(object).includes(hashFileBytes(file.bytes))
+        ? await findLaterRemoval(removals, object, descends)
+        : undefined,
+    );
+  const evaluation = evaluateRequest({
+    path: file.path,
+    bytes: file.bytes,
+    tip: {
+      tip: commit,
+      // Only the controller knows its genesis, which commits were accepted and which requests were claimed.
+      descendsFromGenesis: true,
+      descendsFromAccepted: true,
+      isRegularBlob: true,
+    },
+    statements: readings.map((reading, index) => ({
+      reading,
+      firstSeenMs: estimateFirstSeen(reading, now.getTime(), index),
+      isAfterBeginning: true,
+      laterRemoval: laterRemovals[index],
+    })),
+    policy,
+    anchor,
+    spent: {
+      ids: new Set(),
+      subjects: new Set(),
+      nonces: new Set(),
+      sinceMs: 0,
+    },
+    duplicates: echoes.twins,
+    nowMs: now.getTime(),
+  });
+  return { ...evaluation, ...echoes, bytes: file.bytes };
+}
+
+/** Estimates when a controller first saw a statement: at its own date. The list, newest first, breaks ties. */
+function estimateFirstSeen(reading: StatementVerification, nowMs: number, index: number): number {
+  const datedMs = reading.kind === 'statement' ? Math.min(reading.statement.datedMs, nowMs) : nowMs;
+  return datedMs - index / 1_000;
+}
