@@ -12,6 +12,8 @@ import type { RemoteFleet } from './remote-fleet.ts';
 
 /** Each ref below this prefix holds the commit of a request that is signed but not completely published. */
 const PENDING = 'refs/windlass/pending/';
+/** Allows for the time between reading the flags and signing. */
+const REVIEW_MS = 5 * 60_000;
 
 export interface Destination {
   readonly branch: string;
@@ -69,7 +71,9 @@ export async function findPendingRequest(
     }
     const stored = parseDocument(requestPath(id), decodeUtf8(evaluation.bytes) ?? '').parsed?.value as object;
     const { reason, expires, notBefore } = file.request;
-    // Relative times differ between two runs, so they are not compared.
+    const elapsedMs = service.nowMs() - (evaluation.requester?.datedMs ?? 0);
+    if (!isSameTime(options.expiresMs, file.expiresMs, elapsedMs)) continue;
+    if (!isSameTime(options.notBefore, file.notBeforeMs, elapsedMs)) continue;
     const wanted = { reason, ...document, expires, ...(options.notBefore === undefined ? {} : { notBefore }) };
     if (!isDeepStrictEqual(JSON.parse(JSON.stringify(stored)), wanted)) continue;
     const principal = options.principal ?? evaluation.requester?.principal ?? null;
@@ -80,6 +84,12 @@ export async function findPendingRequest(
     return { draft: { file, bytes: evaluation.bytes, rules }, signed: { service, statement, evaluation } };
   }
   return null;
+}
+
+/** Whether a time flag asks for the stored time, either as that instant or as the same duration `elapsedMs` later. */
+function isSameTime(wantedMs: number | undefined, storedMs: number | null, elapsedMs: number): boolean {
+  if (wantedMs === undefined || wantedMs === storedMs) return true;
+  return storedMs !== null && Math.abs(wantedMs - elapsedMs - storedMs) <= REVIEW_MS;
 }
 
 export interface BranchUpdate {

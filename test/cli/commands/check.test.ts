@@ -53,19 +53,21 @@ describe('windlass check', () => {
     expect(code).toBe(5);
     expect(out).toMatch(/\*\*before-one\*\*: refused, request-copied: .*requests\/one\.yaml/);
     expect(out).toMatch(/\*\*one\*\*: refused, request-copied: .*requests\/before-one\.yaml/);
-    expect(out).toMatch(/all but one/);
+    expect(out).toMatch(/Remove the later copies/);
     for (const id of ['one', 'before-one']) {
       const result = await people.runAs('bert', 'approve', id);
       expect([result.code, result.json['refused']]).toEqual([5, 'request-copied']);
     }
   }, 60_000);
 
-  it('warns about a request whose content existed under another ID and may have run', () => {
+  it('exits with 5 for a copy of a removed request, which may have run', () => {
     people.git('rm', '-q', 'requests/one.yaml');
     people.git('commit', '-q', '-m', 'It ran');
     const { code, out } = check();
-    expect(code).toBe(0);
-    expect(out).toMatch(/\*\*before-one\*\*: ready[\s\S]*warning: requests\/one\.yaml .*request-replayed/);
+    expect(code).toBe(5);
+    expect(out).toMatch(
+      /\*\*before-one\*\*: refused, request-cancelled[\s\S]*warning: requests\/one\.yaml .*request-replayed/,
+    );
   });
 
   const readWarnings = async (id: string): Promise<string> => {

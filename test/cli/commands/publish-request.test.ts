@@ -142,6 +142,15 @@ describe('request --push', () => {
     expect([listTags(origin), listLocalTags()]).toEqual([failed.json['tags'], failed.json['tags']]);
   });
 
+  it('resumes only a request with the same --not-before', async () => {
+    refusePushes();
+    const request = async (delay: string) =>
+      (await people.runAs('anna', ...PURGE, '--push', '--not-before', delay)).json['id'];
+    const first = await request('1h');
+    expect(await request('2d')).not.toBe(first);
+    expect(await request('1h')).toBe(first);
+  });
+
   it('also signs the approval if the requester alone meets the rules', async () => {
     people.git('reset', '-q', '--hard', 'HEAD~1');
     await people.runAs('anna', 'trust', 'init', '--admin', `anna=${people.file('anna.pub')}`);
