@@ -4,7 +4,6 @@ import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import type { PolicySigners } from '../../core/trust/policy/policy-signers.ts';
 import { MAX_STATEMENTS } from '../../core/trust/request/evaluate-request.ts';
 import type { SeenStatement } from '../../core/trust/request/request-evaluation.ts';
-import { findLaterRemoval, findRemovals, type RequestChange } from '../../core/trust/request/request-removals.ts';
 import { parseStatement, type Statement, verifyStatement } from '../../core/trust/statement.ts';
 import { getStatementCommit } from '../../core/trust/statement-commit.ts';
 import type { SignedObject } from '../../ports/source.ts';
@@ -14,6 +13,7 @@ import { descendsFrom } from '../source/accept-revision.ts';
 import { storeCancellation } from './cancellations.ts';
 import type { PolicySnapshot } from './policy-snapshot.ts';
 import type { RecordedRemoval } from './recorded-removals.ts';
+import { findLaterRemoval, findRemovals, type RequestChange } from './request-removals.ts';
 import { readAllStatements } from './statement-index.ts';
 
 /** Reads the statements about these files from the repository and from the ledger, by object ID. */

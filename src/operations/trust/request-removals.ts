@@ -1,9 +1,9 @@
 // Finds the commits that cancelled a request by removing its file, and the statements that were signed before them.
 // Ancestry decides and dates do not: a signer chooses the date, but cannot name a commit that does not exist yet.
-import { computeBlobOid } from '../../blob-oid.ts';
-import type { RawGitObject } from '../signature/verify-signature.ts';
-import { getStatementCommit } from '../statement-commit.ts';
-import { parseRequestPath } from './request-file.ts';
+import { computeBlobOid } from '../../core/blob-oid.ts';
+import { parseRequestPath } from '../../core/trust/request/request-file.ts';
+import type { RawGitObject } from '../../core/trust/signature/verify-signature.ts';
+import { getStatementCommit } from '../../core/trust/statement-commit.ts';
 
 /** A change below requests/. `oid` is the new blob, or null if the path is no longer a regular file. */
 export interface RequestChange {
