@@ -110,7 +110,7 @@ export const AUTHORISATION_CODES = {
   ),
   'policy-rolled-back': policy('The policy version in effect was removed from git; restore the file.'),
   'policy-unsigned': policy(
-    'This policy version needs more admin signatures; the listed admins can run `windlass trust policy sign`.',
+    'This policy version needs more admin signatures; the listed admins can run `windlass trust policy sign --push`. If they have signed, their tags are missing: push them, or run `git fetch --tags` in a clone.',
   ),
   'policy-missing': policy(
     'A policy version that enough admins signed is missing or modified, and this controller has no stored policy, so none is in effect. Restore the exact file or merge it (`git log --all -- trust/policy/` shows who changed it). To return to older rules, sign a new version that follows it.',

@@ -1,5 +1,5 @@
-// Compares the verification of tag names and of armor in tag messages with real git.
-import { writeFileSync } from 'node:fs';
+// Compares the verification of tag names, armor in tag messages and signature expiry with real git and gpg.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openSource } from '../../../../src/adapters/git/git-source.ts';
 import { createRawObjectSource } from '../../../../src/adapters/git/objects/raw-objects.ts';
@@ -65,4 +65,20 @@ describe('armor in the message of a tag', () => {
     expect([people.tryGit('verify-tag', name), await reasonOf(name)]).toEqual([0, 'ok']);
     expect(await reasonOf(name, true)).toBe('several-signatures');
   });
+});
+
+it('an expired OpenPGP signature is invalid, as it is for git and gpg', async () => {
+  const { fingerprint, armored } = people.gpgKey('dora');
+  const configureGpg = (line: string) => writeFileSync(people.file('g/gpg.conf'), `${line}\n`);
+  configureGpg('default-sig-expire 1d');
+  people.git('-c', 'gpg.format=openpgp', 'tag', '-u', fingerprint, '-m', 'Release', 'expiring');
+  const verifyAfter = async (hours: number) => {
+    const at = new Date(Date.now() + hours * 3_600_000);
+    configureGpg(`faked-system-time ${Math.floor(at.getTime() / 1000)}`);
+    const input = { gitDir: people.fleet, at, revs: ['expiring'], readObject: createRawObjectSource() };
+    const { value } = await verifyRevs({ ...input, keyring: readFileSync(armored) }).next();
+    return [people.tryGit('verify-tag', 'expiring'), value?.verdict, value?.reason];
+  };
+  expect(await verifyAfter(1)).toEqual([0, 'valid', 'ok']);
+  expect(await verifyAfter(25)).toEqual([1, 'invalid', 'signature-expired-since']);
 });
