@@ -1,4 +1,5 @@
 // Publishes the status document after a command has changed what it describes.
+import { findController } from '../system/controller-link.ts';
 import { asFault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Call } from '../call.ts';
@@ -23,6 +24,8 @@ export function thenPublish<Args extends unknown[], Result>(
 }
 
 async function publish(ctx: OperationContext, call: Call | undefined, force: boolean): Promise<void> {
+  // The controller is already retrying, and the command would only wait for the same timeout.
+  if (ctx.deps.state.source.statusPublication.get()?.failure && findController(ctx)) return;
   const { publishStatus } = await import('../../operations/published/publish-status.ts');
   const failure = await publishStatus(ctx, { signal: call?.stop ?? new AbortController().signal, force }).then(
     (result) => result.failure,

@@ -127,6 +127,16 @@ describe('reading in a clone', () => {
     expect(await read()).toMatchObject({ reason: 'rolled-back' });
   });
 
+  it('remembers the newest document of each trusted key', async () => {
+    const env = { WINDLASS_STATUS_KEY: `${controller.fingerprint()},${attacker.fingerprint()}` };
+    for (const writer of [controller, attacker]) {
+      await writer.publish(ref, encode(), signal);
+      expect(await read(env)).toMatchObject({ kind: 'verified' });
+    }
+    await controller.publish(ref, encode({ sequence: 4 }), signal);
+    expect(await read(env)).toMatchObject({ reason: 'rolled-back' });
+  });
+
   it.each([
     ['other-fleet', () => encode({ identity: { ...identity, environment: 'staging' } })],
     ['malformed', () => Buffer.from('{')],

@@ -92,13 +92,14 @@ export function createStatusReader({ folder, run, env }: StatusReaderOptions): S
       return given.length > 0 ? given : readConfig(configKey(ref, 'key'));
     },
     async readSequence(ref, key) {
-      const [seenKey, sequence] = (await readConfig(configKey(ref, 'seen'))).at(-1)?.split(' ') ?? [];
-      return seenKey === key ? Number(sequence) || 0 : 0;
+      const seen = (await readConfig(configKey(ref, 'seen'))).find((line) => line.startsWith(`${key} `));
+      return Number(seen?.slice(key.length)) || 0;
     },
     async remember(ref, key, sequence, { pin }) {
       if (pin) await git.run(['config', '--local', '--replace-all', configKey(ref, 'key'), key]);
+      const sameKey = `^${key.replaceAll('+', '[+]')} `;
       // Another command may hold the lock on the configuration. The next reading stores a number that is no lower.
-      await git.tryRun(['config', '--local', '--replace-all', configKey(ref, 'seen'), `${key} ${sequence}`]);
+      await git.tryRun(['config', '--local', '--replace-all', configKey(ref, 'seen'), `${key} ${sequence}`, sameKey]);
     },
   };
 }
