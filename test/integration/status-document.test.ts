@@ -28,14 +28,16 @@ async function onHost(...args: string[]): Promise<string> {
   return result.out.trim();
 }
 // Root has a fixed default state directory, which a test must not touch.
-const onLaptop = (...args: string[]) => windlass(people.fleet, { ...people.env, WINDLASS_STATE: people.file('laptop') }, args);
+const onLaptop = (...args: string[]) =>
+  windlass(people.fleet, { ...people.env, WINDLASS_STATE: people.file('laptop') }, args);
 
 beforeAll(async () => {
   gitea = await startGitea();
 }, 120_000);
 afterAll(async () => {
   await gitea?.stop();
-  const docker = (...args: string[]) => spawnSync('docker', args, { encoding: 'utf8' }).stdout.split('\n').filter(Boolean);
+  const docker = (...args: string[]) =>
+    spawnSync('docker', args, { encoding: 'utf8' }).stdout.split('\n').filter(Boolean);
   for (const id of docker('ps', '-aq', '--filter', `name=${STACK}`)) docker('rm', '-fv', id);
   for (const name of docker('volume', 'ls', '-q', '--filter', `name=${STACK}`)) docker('volume', 'rm', name);
   people.close();

@@ -63,7 +63,10 @@ async function readAndVerify(clone: Clone, nowMs: number, commit: string | null)
   if (pinned.length > 0 && !pinned.includes(key))
     return refuseKey(`this clone trusts ${pinned.join(', ')}`, `run git config windlass.${ref}.key FINGERPRINT`);
   if (named === null && pinned.length === 0)
-    return refuseKey('the policy with statusKeys is not in effect in this clone', 'set WINDLASS_STATUS_KEY to it');
+    return refuseKey(
+      'the policy with statusKeys is not in effect in this clone',
+      'set WINDLASS_STATUS_KEY to it; otherwise run git fetch --tags',
+    );
   if (named?.length && !named.includes(key))
     return refuseKey(`the policy names ${named.join(', ')}`, 'add it to statusKeys in a new policy version');
   const parsed = parseStatusDocument(fetched.bytes);

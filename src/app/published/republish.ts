@@ -1,8 +1,9 @@
 // Publishes the status document after a command has changed what it describes.
-import { findController } from '../system/controller-link.ts';
+
 import { asFault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Call } from '../call.ts';
+import { findController } from '../system/controller-link.ts';
 
 const isCall = (value: unknown): value is Call => typeof value === 'object' && value !== null && 'note' in value;
 

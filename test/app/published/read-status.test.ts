@@ -1,4 +1,5 @@
 // Publishes status documents with the real git client, and reads them in a clone.
+
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { createStatusWriter, type StatusWriterOptions } from '../../../src/adapters/git/status/status-writer.ts';
 import { run } from '../../../src/adapters/process/run.ts';
+import { addOutcomes } from '../../../src/app/published/check-outcomes.ts';
 import { readIdentity, readPublishedStatus } from '../../../src/app/published/read-status.ts';
 import {
   getStatusRef,
@@ -192,6 +194,29 @@ describe('commands in a clone', () => {
       status: { publishedAtMs: NOW },
     });
     expect(JSON.parse((await command('requests', 'old', '--receipt')).out)).toEqual(receipt);
+  });
+});
+
+describe('the requests of `check`', () => {
+  const signatures = { missing: 0, mayStillSign: [], asked: 'anna', approved: [], doubts: [] };
+  const row = { id: 'old', state: 'refused', reason: 'request-unsigned', detail: '', on: null, ...signatures };
+
+  it('are unknown instead of refused once they are merged', async () => {
+    const { requests } = await addOutcomes(await open(), [row, { ...row, on: 'origin/main' }], NOW);
+    expect(requests.map(({ state }) => state)).toEqual(['refused', 'unknown']);
+  });
+
+  it('get a warning for an archive that the controller lacks, unless its list is cut short', async () => {
+    const fields = { apiVersion: 'windlass/v1', kind: 'Restore', stack: 'shop', archive: 'b'.repeat(64), reason: 'r' };
+    const lines = Object.entries({ ...fields, expires: '2099-01-01T00:00:00Z' }).map(
+      ([key, value]) => `${key}: "${value}"\n`,
+    );
+    people.commitFile('requests/new.yaml', lines.join(''));
+    const countDoubts = async (archives: number) => {
+      await controller.publish(ref, encode({ omitted: { archives, requests: 0, receipts: 0 } }), signal);
+      return (await addOutcomes(await open(), [{ ...row, id: 'new' }], NOW)).requests[0]?.doubts.length;
+    };
+    expect([await countDoubts(0), await countDoubts(1)]).toEqual([1, 0]);
   });
 });
 
