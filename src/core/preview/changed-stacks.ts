@@ -3,51 +3,66 @@ import type { LoadedFleet } from '../spec/loaded.ts';
 import { dirname, isBelow } from '../spec/repository-path.ts';
 import { findNotPreviewed } from './not-previewed.ts';
 
-export const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [
-  ...stacks.keys(),
-  ...broken.keys(),
-];
+const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [...stacks.keys(), ...broken.keys()];
 
 export const isDeclared = ({ stacks, broken }: LoadedFleet, name: string): boolean =>
   stacks.has(name) || broken.has(name);
 
-/** Equal for two fleets if they declare the stack in the same way. */
-export function identifyDeclaration(fleet: LoadedFleet, name: string): string {
+/** Lists the stack and its direct and indirect providers, whose declarations are part of what it renders to. */
+function listWithProviders(fleet: LoadedFleet, name: string): readonly string[] {
   const names = new Set([name]);
-  // A provider's declaration is part of what its consumers render to.
   for (const next of names)
     for (const provider of Object.values(fleet.stacks.get(next)?.integrate ?? {})) names.add(provider);
-  return JSON.stringify([...names].map((next) => fleet.stacks.get(next)?.sourceDigest ?? fleet.broken.get(next)));
+  return [...names];
 }
 
-function ownsPath(fleet: LoadedFleet, name: string, path: string): boolean {
+/** Equal for two fleets if they declare the stack in the same way. */
+export const identifyDeclaration = (fleet: LoadedFleet, name: string): string =>
+  JSON.stringify(
+    listWithProviders(fleet, name).map((next) => fleet.stacks.get(next)?.sourceDigest ?? fleet.broken.get(next)),
+  );
+
+function listOwnedPaths(fleet: LoadedFleet, name: string, paths: readonly string[]): readonly string[] {
   const stack = fleet.stacks.get(name);
-  if (!stack) return (fleet.broken.get(name) ?? []).some(({ place }) => place && isBelow(path, dirname(place.file)));
-  const { layout, place, files } = stack;
+  if (!stack) {
+    const folders = [...new Set(fleet.broken.get(name)?.flatMap(({ place }) => (place ? [dirname(place.file)] : [])))];
+    return paths.filter((path) => folders.some((folder) => isBelow(path, folder)));
+  }
+  const { layout, place } = stack;
   const folder = layout.kind === 'app' ? layout.app.directory : layout.directory;
-  return path === place.file || isBelow(path, folder) || files.some((file) => file.path === path);
+  const files = new Set([place.file, ...stack.files.map(({ path }) => path)]);
+  return paths.filter((path) => files.has(path) || isBelow(path, folder));
 }
 
-/** Whether any of the paths can affect the stack. A YAML file that no stack owns may configure all of them. */
-export function mayAffect(fleets: readonly LoadedFleet[], name: string, paths: readonly string[]): boolean {
-  const isOwnedBy = (owner: string, path: string): boolean => fleets.some((fleet) => ownsPath(fleet, owner, path));
-  const owners = new Set([name]);
-  for (const next of owners)
-    for (const { stacks } of fleets)
-      for (const provider of Object.values(stacks.get(next)?.integrate ?? {})) owners.add(provider);
-  const all = fleets.flatMap(listDeclared);
-  return paths.some(
-    (path) =>
-      [...owners].some((owner) => isOwnedBy(owner, path)) ||
-      (/^[^.].*\.ya?ml$/.test(path) && !all.some((owner) => isOwnedBy(owner, path))),
+/** Keeps the stacks that the paths can affect. A YAML file that no stack owns may configure all of them. */
+export function filterAffected(
+  names: readonly string[],
+  fleets: readonly LoadedFleet[],
+  paths: readonly string[],
+): readonly string[] {
+  const owners = new Set<string>();
+  const unowned = new Set(paths);
+  for (const fleet of fleets)
+    for (const name of listDeclared(fleet))
+      for (const path of listOwnedPaths(fleet, name, paths)) {
+        owners.add(name);
+        unowned.delete(path);
+      }
+  if ([...unowned].some((path) => /^(?!\.|requests\/|trust\/).*\.ya?ml$/.test(path))) return names;
+  return names.filter((name) =>
+    fleets.some((fleet) => listWithProviders(fleet, name).some((next) => owners.has(next))),
   );
 }
 
 /** Lists the stacks that are added, changed or removed. One that a preview cannot load is selected by its paths. */
-export function listChangedStacks(before: LoadedFleet, after: LoadedFleet, paths: readonly string[]): string[] {
+export function listChangedStacks(
+  before: LoadedFleet,
+  after: LoadedFleet,
+  paths: readonly string[],
+): readonly string[] {
   const isUncertain = findNotPreviewed([...after.diagnostics, ...[...after.broken.values()].flat()]) !== undefined;
-  return [...new Set([...listDeclared(before), ...listDeclared(after)])]
+  const changed = [...new Set([...listDeclared(before), ...listDeclared(after)])]
     .filter((name) => identifyDeclaration(before, name) !== identifyDeclaration(after, name))
-    .filter((name) => !isUncertain || mayAffect([before, after], name, paths))
     .sort();
+  return isUncertain ? filterAffected(changed, [before, after], paths) : changed;
 }

@@ -1,5 +1,10 @@
 // Finds out what became of each stack that a merged pull request changed.
-import { identifyDeclaration, isDeclared, listChangedStacks, mayAffect } from '../../core/preview/changed-stacks.ts';
+import {
+  filterAffected,
+  identifyDeclaration,
+  isDeclared,
+  listChangedStacks,
+} from '../../core/preview/changed-stacks.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
@@ -38,10 +43,13 @@ export async function readMergedChange(
   // The controller's reader would drop the snapshot that it is working with.
   const reader = new FleetReader(ctx.deps);
   const [before, after] = [(await reader.read(base)).fleet, (await reader.read(commit)).fleet];
-  const stacks = listChangedStacks(before, after, changedPaths)
-    // Other pull requests may have been merged since `base`.
-    .filter((name) => mayAffect([before, after], name, changedPaths))
-    .map((name) => ({ name, declaration: identifyDeclaration(after, name), isRemoved: !isDeclared(after, name) }));
+  // Other pull requests may have been merged since `base`.
+  const changed = filterAffected(listChangedStacks(before, after, changedPaths), [before, after], changedPaths);
+  const stacks = changed.map((name) => ({
+    name,
+    declaration: identifyDeclaration(after, name),
+    isRemoved: !isDeclared(after, name),
+  }));
   const errors = after.diagnostics.filter(
     ({ severity, place }) => severity === 'error' && place && changedPaths.includes(place.file),
   );
