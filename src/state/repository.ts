@@ -65,3 +65,18 @@ export class SingleValue<T> {
     this.#store.deleteValue(this.key);
   }
 }
+
+/** Returns value methods that read through to `store` and keep their writes in memory. */
+export function bufferValues(store: StateStore): Pick<StateStore, 'value' | 'values' | 'putValue' | 'deleteValue'> {
+  /** A deleted key maps to undefined. */
+  const written = new Map<string, unknown>();
+  return {
+    value: (key) => (written.has(key) ? written.get(key) : store.value(key)),
+    putValue: (key, value) => void written.set(key, value),
+    deleteValue: (key) => void written.set(key, undefined),
+    values(prefix) {
+      const all = new Map([...store.values(prefix), ...[...written].filter(([key]) => key.startsWith(prefix))]);
+      return new Map([...all].filter(([, value]) => value !== undefined));
+    },
+  };
+}

@@ -1,22 +1,15 @@
 // A view of the store for work that must leave no trace. Values are written to memory, and other writes are refused.
 import type { StateStore } from '../ports/store.ts';
+import { bufferValues } from './repository.ts';
 
 const READ_METHODS: readonly PropertyKey[] = ['applied', 'allApplied', 'attempt', 'written', 'holds', 'allHolds'];
 
 export function createScratchStore(store: StateStore): StateStore {
-  /** A deleted key maps to undefined. */
-  const written = new Map<string, unknown>();
   const own: Partial<StateStore> = {
     // A stored result was resolved with secrets and host files, so it is neither reused nor replaced.
     resolved: () => null,
     putResolved: () => {},
-    value: (key) => (written.has(key) ? written.get(key) : store.value(key)),
-    putValue: (key, value) => void written.set(key, value),
-    deleteValue: (key) => void written.set(key, undefined),
-    values(prefix) {
-      const all = new Map([...store.values(prefix), ...[...written].filter(([key]) => key.startsWith(prefix))]);
-      return new Map([...all].filter(([, value]) => value !== undefined));
-    },
+    ...bufferValues(store),
   };
   return new Proxy(own as StateStore, {
     get(target, name) {
