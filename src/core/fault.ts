@@ -271,7 +271,7 @@ export const FAULTS = {
   },
   SIGNING_FAILED: {
     retry: 'manual',
-    help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. No commit or tag was created',
+    help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. Nothing was pushed',
   },
   CLONE_REFUSED: { retry: 'manual', help: 'fix the problem in your clone and try again; no commit or tag was created' },
   REMOTE_FAILED: {
