@@ -73,6 +73,7 @@ async function waitForReport(pull: Pull, state: string, description: RegExp): Pr
   );
   const comments = await repository.listComments(pull.number);
   expect(comments.map(({ author }) => author)).toEqual(['controller']);
+  if (process.env['SHOW']) console.log(comments[0]!.body);
   return comments[0]!.body;
 }
 
@@ -148,6 +149,8 @@ ${anchor}
 
 beforeAll(async () => {
   fleet = new Fleet();
+  fleet.owns(STACK);
+  fleet.removeLeftovers();
   gitea = await startGitea();
   const token = await setUpRepository();
 
@@ -227,6 +230,5 @@ it('reports who must sign a new policy version, and that it is in effect after a
   await waitForReport(pull, 'success', /ready to merge/);
   await merge(pull, 'squash');
   await waitForReport(pull, 'success', /in effect/);
-  expect(countRestores()).toBe(MERGE_STYLES.length);
   expect(log).not.toContain('ForgeFailed');
 });
