@@ -1,6 +1,7 @@
 // The comment section for the requests that a pull request adds, changes or removes.
 import { code, joinBlocks, list } from '../../core/markdown/markdown.ts';
 import { decideRequestVerdict, formatRequest } from '../../core/markdown/request.ts';
+import { redactJson } from '../../core/redact-json.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
@@ -113,7 +114,7 @@ async function describeFile(
     .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)] as const);
   const { state, headline } = decideRequestVerdict(summary, isMerged);
   // Escaping can split a secret, so the values are redacted before they are formatted.
-  const view = redactStrings({ summary, fields }, redact);
+  const view = redactJson({ summary, fields }, redact);
   return {
     markdown: formatRequest({ ...view, isMerged, nowMs: clock.nowMs() }),
     state,
@@ -145,6 +146,3 @@ const refuse = (title: string, reason: string): Section => ({
   state: 'failure',
   description: `Refused: ${reason.replaceAll('`', '')}`,
 });
-
-const redactStrings = <T>(value: T, redact: (text: string) => string): T =>
-  JSON.parse(JSON.stringify(value), (_key, item: unknown) => (typeof item === 'string' ? redact(item) : item)) as T;
