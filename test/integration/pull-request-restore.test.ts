@@ -73,7 +73,6 @@ async function waitForReport(pull: Pull, state: string, description: RegExp): Pr
   );
   const comments = await repository.listComments(pull.number);
   expect(comments.map(({ author }) => author)).toEqual(['controller']);
-  if (process.env['SHOW']) console.log(comments[0]!.body);
   return comments[0]!.body;
 }
 
