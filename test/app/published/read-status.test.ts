@@ -88,6 +88,11 @@ describe('the status ref', () => {
     expect(await read()).toMatchObject({ kind: 'verified', document: { sequence: 2 } });
   });
 
+  it('takes two pushes at the same time', async () => {
+    await Promise.all([1, 2].map((sequence) => controller.publish(ref, encode({ sequence }), signal)));
+    expect(await read()).toMatchObject({ kind: 'verified' });
+  });
+
   it('is pushed over HTTP with the write credential, which a probe tests without pushing', async () => {
     const server = await serve(people.folder);
     try {

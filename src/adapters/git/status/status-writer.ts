@@ -14,6 +14,9 @@ import { parseAddress } from '../source-address.ts';
 import { computeFingerprint, DOCUMENT_FILE, SIGNATURE_FILE, signStatus } from './signed-files.ts';
 
 const GIT_MS = 30_000;
+const MAX_ATTEMPTS = 3;
+/** Even a forced push fails if another one, from a command or the controller, moves the ref at the same moment. */
+const LOST_RACE = /cannot lock ref|failed to update ref|incorrect old value|reference already exists/i;
 const MAX_OUTPUT_BYTES = 1024 * 1024;
 
 export interface StatusWriterOptions {
@@ -54,13 +57,16 @@ export function createStatusWriter({
       await runLocally(['init', '--quiet', '--bare', '--template=']);
       await runLocally(['fast-import', '--quiet'], buildImportStream(ref, bytes, signStatus(key(), bytes)));
       const remote = new Remote({ address, mirrorDir: gitDir, run, credentials, network });
-      const { exitCode, stderr } = await remote.run(
-        (target) => buildPushArguments(gitDir, target, ref, dryRun),
-        limits,
-      );
-      if (exitCode === 0) return;
-      const { code, data } = toFetchFault('', stderr);
-      throw new Fault(code, `the push to ${ref} failed (git: ${data['said']})`);
+      for (let attempt = 1; ; attempt++) {
+        const { exitCode, stderr } = await remote.run(
+          (target) => buildPushArguments(gitDir, target, ref, dryRun),
+          limits,
+        );
+        if (exitCode === 0) return;
+        if (attempt < MAX_ATTEMPTS && LOST_RACE.test(stderr)) continue;
+        const { code, data } = toFetchFault('', stderr);
+        throw new Fault(code, `the push to ${ref} failed (git: ${data['said']})`);
+      }
     } catch (error) {
       throw error instanceof ProcessError ? toGitProcessFault(ref, error) : error;
     } finally {
