@@ -1,5 +1,6 @@
 // Drafts and signs the next version of the trust policy.
 
+import { ANCHOR_PATH } from '../../core/trust/anchor-hint.ts';
 import { draftNextPolicy } from '../../core/trust/policy/next-policy.ts';
 import type { PolicyDrift } from '../../core/trust/policy/policy-chain.ts';
 import { type PolicyVersion, policyPath, readPolicy } from '../../core/trust/policy/policy-file.ts';
@@ -10,6 +11,7 @@ import type { Detailed } from '../call.ts';
 import { type CloneAuthority, findEffectivePolicy } from './authority.ts';
 import type { CloneService, StatementResult } from './clone-service.ts';
 import { findProposedPolicy, findRemoteBranch } from './proposed-policy.ts';
+import { findTrackedBranch } from './remote-fleet.ts';
 
 const DEFAULT_LIFETIME_MS = 90 * 24 * 3_600_000;
 
@@ -118,7 +120,7 @@ export async function loadPolicyToSign(service: CloneService, selection: PolicyS
 
 async function selectVersion(service: CloneService, selection: PolicySelection): Promise<PolicyToSign> {
   const { remoteRefs, sha256 } = selection;
-  const local = await service.readAuthority();
+  const local = await readLocalAuthority(service, remoteRefs ?? []);
   const localPath = policyPath(selection.number ?? local.policy.version + 1);
   const deployed = findRemoteBranch(remoteRefs ?? [], local.hint.ref);
   const isRemote = deployed !== undefined && (await service.clone.readWorktreeFile(localPath)) === null;
@@ -137,6 +139,17 @@ async function selectVersion(service: CloneService, selection: PolicySelection):
     );
   const view = await service.at(deployed.commit, proposal.commits);
   return { version: proposal.version, isCommitted: true, service: view, authority, from: proposal.ref };
+}
+
+/** A checkout that is older than the anchor falls back to the remote's tracked branch. */
+async function readLocalAuthority(service: CloneService, remoteRefs: readonly RemoteRef[]): Promise<CloneAuthority> {
+  const { clone } = service;
+  const { commit } = await clone.head();
+  if (commit !== null && (await clone.file(commit, ANCHOR_PATH)) !== null) return service.readAuthority();
+  const branches = remoteRefs.filter(({ kind }) => kind === 'branch');
+  const name = await findTrackedBranch(clone, branches);
+  const tip = branches.find((branch) => branch.name === name)?.commit;
+  return (tip === undefined ? service : await service.at(tip)).readAuthority();
 }
 
 /** A clone verifies the chain from version 1, so its files up to the effective version are all genuine. */

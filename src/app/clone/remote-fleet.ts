@@ -55,7 +55,7 @@ async function readTrackedBranch(clone: Clone, commit: string): Promise<string |
 }
 
 /** The checkout may be older than the anchor, so the remote's usual main branches are tried after HEAD. */
-async function findTrackedBranch(clone: Clone, branches: readonly RemoteRef[]): Promise<string | null> {
+export async function findTrackedBranch(clone: Clone, branches: readonly RemoteRef[]): Promise<string | null> {
   const { commit: head } = await clone.head();
   const usual = branches.filter(({ name }) => name === 'main' || name === 'master').map(({ commit }) => commit);
   for (const commit of [...(head === null ? [] : [head]), ...usual]) {
