@@ -16,6 +16,10 @@ export const FAULTS = {
     retry: 'retry',
     help: 'check that the Docker engine is running and that you may open its socket; `windlass doctor` tests both',
   },
+  NODE_UNKNOWN: {
+    retry: 'retry',
+    help: "add the node to `nodes` in the controller's windlass.yaml and restart it, or correct the stack's `node`",
+  },
   ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
   ENGINE_TOO_OLD: { retry: 'manual', help: 'upgrade the Docker engine, or remove the unsupported option' },
   ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },

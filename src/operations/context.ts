@@ -1,6 +1,8 @@
 // The context of every operation: the dependencies, the node and the long-lived services that are built on them.
 
+import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
 import { fenceDependencies } from './fenced-ports.ts';
@@ -9,9 +11,18 @@ import { StackEvaluator } from './reconcile/evaluator.ts';
 import { Resolver } from './resolve/resolver.ts';
 import { withSecretRedirects } from './restore/first-boot-secrets.ts';
 import type { EngineObserver } from './runtime/engine-observer.ts';
-import { createNode, createUnsupportedPlacementFault, type Node } from './runtime/node.ts';
+import { createNode, type Node } from './runtime/node.ts';
 import type { StackRuntime } from './runtime/stack-runtime.ts';
 import { FleetReader } from './source/fleet-reader.ts';
+
+type CreateArchive = (stack: string, signal: AbortSignal) => Promise<void>;
+
+/** What the contexts of all nodes have in common. */
+interface SharedServices {
+  readonly reader: FleetReader;
+  readonly contexts: Map<string, OperationContext>;
+  createArchive: CreateArchive | null;
+}
 
 export class OperationContext {
   readonly deps: Dependencies;
@@ -22,48 +33,66 @@ export class OperationContext {
   /** The node that the ports in `deps`, the resolver and the evaluator act on. */
   readonly node: Node;
   readonly observer: EngineObserver;
-  /** Implements the hook action `backup`. The creator of the context sets it. */
-  createArchive: ((stack: string, signal: AbortSignal) => Promise<void>) | null = null;
+  readonly #shared: SharedServices;
 
-  constructor(unfenced: Dependencies) {
-    const base = fenceDependencies(unfenced);
-    // A restored stack runs a synthetic commit, which must be read from its archive.
-    const { archives, source, state, vault } = base;
-    const isWrapped = source instanceof ArchiveSource;
-    const restorable = {
-      ...base,
-      source: archives && !isWrapped ? new ArchiveSource(base, archives.store) : source,
-    };
-    const deps = archives && vault ? { ...restorable, vault: withSecretRedirects(vault, state) } : restorable;
+  /** `shared` is passed only by `forNode`. */
+  constructor(unfenced: Dependencies, shared?: SharedServices) {
+    const fenced = fenceDependencies(unfenced);
+    const deps = shared ? fenced : withRestoredStacks(fenced);
     this.deps = deps;
-    this.node = createNode(LOCAL_NODE, deps);
-    this.reader = new FleetReader(deps);
+    this.node = createNode(deps.node ?? LOCAL_NODE, deps);
+    this.#shared = shared ?? { reader: new FleetReader(deps), contexts: new Map(), createArchive: null };
+    this.#shared.contexts.set(this.node.name, this);
+    this.reader = this.#shared.reader;
     this.resolver = new Resolver(deps);
     this.evaluator = new StackEvaluator(deps, this.resolver, this.node);
     this.revisions = new EffectiveRevisions(deps, this.reader, this.evaluator);
     this.observer = this.node.observer;
   }
 
-  /**
-   * Returns the context of a stack's node and source. There is one of each, so a stack on any other node is refused:
-   * a project of the same name on this engine is not that stack.
-   */
+  /** Implements the hook action `backup` on every node. The creator of the context sets it. */
+  get createArchive(): CreateArchive | null {
+    return this.#shared.createArchive;
+  }
+
+  set createArchive(createArchive: CreateArchive | null) {
+    this.#shared.createArchive = createArchive;
+  }
+
+  /** The names of all configured nodes. */
+  get nodeNames(): readonly string[] {
+    return [...new Set([...(this.deps.nodePorts?.keys() ?? []), this.node.name])];
+  }
+
+  /** Returns the context whose ports act on the node. Throws NODE_UNKNOWN if the settings lack it. */
+  forNode(node: string): OperationContext {
+    const known = this.#shared.contexts.get(node);
+    if (known) return known;
+    const ports = this.deps.nodePorts?.get(node);
+    if (!ports) throw new Fault('NODE_UNKNOWN', `node ${node} is not configured`, { data: { node } });
+    return new OperationContext({ ...this.deps, ...ports, node }, this.#shared);
+  }
+
+  /** Returns the context of a stack's node. A string is the stack's ID. */
   forStack(stack: string | Placement): OperationContext {
-    const { node = LOCAL_NODE } = this.#locate(stack);
-    if (node !== this.node.name) throw createUnsupportedPlacementFault('node', node);
-    return this;
+    return this.forNode(typeof stack === 'string' ? getNodeName(stack) : (stack.node ?? LOCAL_NODE));
   }
 
-  /** Returns the stack's runtime on the stack's node. */
+  /** Returns the stack's runtime on the stack's node. A stack that is not in the inventory has the default runtime. */
   runtimeFor(stack: string | Placement): StackRuntime {
-    const placement = this.#locate(stack);
-    return this.forStack(placement).node.runtime(placement.runtime);
-  }
-
-  /** Looks a name up in the inventory. A stack that is not in it belongs to this node. */
-  #locate(stack: string | Placement): Placement {
-    if (typeof stack !== 'string') return stack;
     const { store, state } = this.deps;
-    return store.applied(stack) ?? state.stack.installing.get(stack) ?? { node: this.node.name };
+    const placement = typeof stack === 'string' ? (store.applied(stack) ?? state.stack.installing.get(stack)) : stack;
+    return this.forStack(stack).node.runtime(placement?.runtime);
   }
+}
+
+/** A restored stack runs a synthetic commit, which must be read from its archive. */
+function withRestoredStacks(deps: Dependencies): Dependencies {
+  const { archives, source, state, vault } = deps;
+  if (!archives) return deps;
+  return {
+    ...deps,
+    source: source instanceof ArchiveSource ? source : new ArchiveSource(deps, archives.store),
+    vault: vault && withSecretRedirects(vault, state),
+  };
 }

@@ -47,6 +47,10 @@ export type NodeFacts = Readonly<Partial<Record<'id' | 'ip' | 'mesh-ip' | 'inter
 
 /** The node ports belong to the context's node. Use `ctx.forStack` to get those of a stack. */
 export interface Dependencies extends NodePorts {
+  /** The node that the node ports belong to. Absent means `local`. */
+  readonly node?: string;
+  /** The ports of all nodes by name. Only `OperationContext` reads them. Absent means that there is no other node. */
+  readonly nodePorts?: ReadonlyMap<string, NodePorts>;
   readonly clock: Clock;
   readonly net: Net;
   readonly store: Store;

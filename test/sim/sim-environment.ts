@@ -14,6 +14,7 @@ import { type DeployOptions, type DeployOutcome, deploy } from '../../src/operat
 import type { EvaluatedStack, StackEvaluation } from '../../src/operations/reconcile/evaluated-stack.ts';
 import { needsWork } from '../../src/operations/reconcile/needs-work.ts';
 import type { Forge } from '../../src/ports/forge.ts';
+import type { NodePorts } from '../../src/ports/node.ts';
 import type { StateStore } from '../../src/ports/store.ts';
 import { State } from '../../src/state/state.ts';
 import { openSimContainerEngine } from './docker/container-engine.ts';
@@ -32,6 +33,7 @@ export class SimEnvironment {
   readonly dir = mkdtempSync(join(memoryFolder(), 'wlt-sim-'));
   readonly clock: SimulatedClock;
   readonly world: SimWorld;
+  readonly otherWorlds = new Map<string, SimWorld>();
   readonly source = new MemorySource();
   readonly hidden: string[] = [];
   hostFiles = new LocalHostFiles();
@@ -47,20 +49,37 @@ export class SimEnvironment {
     this.ctx = new OperationContext(this.deps);
   }
 
-  #open(): SimDependencies {
-    const store = openStore({ directory: this.dir });
+  /** Adds a node with an engine of its own, and restarts. All nodes share the controller's file system. */
+  addNode(name: string): SimWorld {
+    const world = new SimWorld({ clock: this.clock, seed: name });
+    this.otherWorlds.set(name, world);
+    this.crash();
+    return world;
+  }
+
+  #openNode(world: SimWorld): NodePorts {
     return {
-      clock: this.clock,
       plaintextFiles: localPlaintextFiles,
       files: new ProjectFolders(this.dir),
       hostFiles: this.hostFiles,
-      engine: openSimContainerEngine(this.world),
-      jobs: openSimJobRunner(this.world),
+      engine: openSimContainerEngine(world),
+      jobs: openSimJobRunner(world),
+      payloads: null,
+    };
+  }
+
+  #open(): SimDependencies {
+    const store = openStore({ directory: this.dir });
+    const local = this.#openNode(this.world);
+    const others = [...this.otherWorlds].map(([name, world]) => [name, this.#openNode(world)] as const);
+    return {
+      ...local,
+      nodePorts: new Map([['local', local], ...others]),
+      clock: this.clock,
       net: { http: () => Promise.reject(new Fault('HOOK_FAILED', 'no network here')), lookup: async () => [] },
       store,
       state: new State(store),
       vault: null,
-      payloads: null,
       archives: null,
       trust: null,
       source: this.source,
@@ -74,7 +93,10 @@ export class SimEnvironment {
         timeoutMs: 600_000,
         windows: [],
         version: '0.0.0',
-        nodes: { local: { hostname: 'sim', ip: '10.0.0.1' } },
+        nodes: {
+          local: { hostname: 'sim', ip: '10.0.0.1' },
+          ...Object.fromEntries(others.map(([name], index) => [name, { hostname: name, ip: `10.0.0.${index + 2}` }])),
+        },
         bundled: {},
         owner: 'test',
         hasEnded: () => false,

@@ -4,6 +4,7 @@ import type { Reason } from './condition.ts';
 
 export const FAULT_REASONS = {
   ENGINE_UNREACHABLE: 'EngineUnreachable',
+  NODE_UNKNOWN: 'EngineUnreachable',
   ENGINE_TIMEOUT: 'EngineUnreachable',
   ENGINE_REFUSED: 'Failed',
   ENGINE_TOO_OLD: 'Failed',

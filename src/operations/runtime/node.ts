@@ -20,16 +20,16 @@ export function createNode(name: string, deps: Dependencies): Node {
   const runtimes = new Map([...RUNTIMES].map(([kind, Runtime]) => [kind, new Runtime(deps, observer)]));
   function runtime(kind: RuntimeKind = DEFAULT_RUNTIME): StackRuntime {
     const found = runtimes.get(kind);
-    if (!found) throw createUnsupportedPlacementFault('runtime', kind);
+    if (!found) throw createUnsupportedRuntimeFault(kind);
     return found;
   }
   return { name, engine, files, plaintextFiles, hostFiles, jobs, payloads, observer, runtime };
 }
 
 /** Declarations are validated earlier, so only a record that another version stored can cause this error. */
-export const createUnsupportedPlacementFault = (field: 'node' | 'runtime', value: string): Fault =>
+const createUnsupportedRuntimeFault = (runtime: string): Fault =>
   new Fault(
     'USAGE',
-    `the stack was deployed with \`${field}: ${value}\`, which this version does not support: use the Windlass version that deployed it`,
-    { data: { [field]: value } },
+    `the stack was deployed with \`runtime: ${runtime}\`, which this version does not support: use the Windlass version that deployed it`,
+    { data: { runtime } },
   );

@@ -46,13 +46,21 @@ it('stores a placement only if it is not the default', async () => {
 it('does not mistake a local project for a stack on another node or runtime', async () => {
   await sim.apply();
   sim.world.clearCalls();
-  for (const placement of [{ node: 'edge' }, { runtime: 'swarm' }] as const) {
-    const removal = uninstall(sim.ctx, { ...readApplied(), ...placement }, 'test', signal);
-    await expect(sim.run(removal)).rejects.toMatchObject({ code: 'USAGE', data: placement });
-  }
-  sim.deps.store.putApplied({ ...readApplied(), node: 'edge' });
-  const refusal = { code: 'USAGE', data: { node: 'edge' } };
-  await expect(sim.run(runLifecycleAction(sim.ctx, 'shop', 'stop', signal))).rejects.toMatchObject(refusal);
-  await expect(sim.run(backup(sim.ctx, 'shop', { signal }))).rejects.toMatchObject(refusal);
+  const uninstallAt = (placement) => sim.run(uninstall(sim.ctx, { ...readApplied(), ...placement }, 'test', signal));
+  const refusal = { code: 'NODE_UNKNOWN', data: { node: 'edge' } };
+  await expect(uninstallAt({ runtime: 'swarm' })).rejects.toMatchObject({ code: 'USAGE', data: { runtime: 'swarm' } });
+  await expect(uninstallAt({ node: 'edge' })).rejects.toMatchObject(refusal);
+  sim.deps.store.putApplied({ ...readApplied(), stack: 'shop@edge', node: 'edge' });
+  await expect(sim.run(runLifecycleAction(sim.ctx, 'shop@edge', 'stop', signal))).rejects.toMatchObject(refusal);
+  await expect(sim.run(backup(sim.ctx, 'shop@edge', { signal }))).rejects.toMatchObject(refusal);
   expect(sim.world.mutatingCalls()).toEqual([]);
+});
+
+it('has one context per node, reachable from each of the others', () => {
+  sim.addNode('attic');
+  const attic = sim.ctx.forStack('shop@attic');
+  expect(sim.ctx.nodeNames).toEqual(['local', 'attic']);
+  expect(attic.node.name).toBe('attic');
+  expect(sim.ctx.forStack({ node: 'attic' })).toBe(attic);
+  expect(attic.forStack('shop')).toBe(sim.ctx);
 });

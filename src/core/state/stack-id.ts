@@ -1,0 +1,16 @@
+// A stack's ID: `NAME` on the local node, and `NAME@NODE` on any other. `NAME` is the Compose project name, which is unique
+// only per engine.
+import { LOCAL_NODE } from './placement.ts';
+
+export const formatStackId = (project: string, node: string): string =>
+  node === LOCAL_NODE ? project : `${project}@${node}`;
+
+export function getProjectName(id: string): string {
+  const at = id.indexOf('@');
+  return at < 0 ? id : id.slice(0, at);
+}
+
+export function getNodeName(id: string): string {
+  const at = id.indexOf('@');
+  return at < 0 ? LOCAL_NODE : id.slice(at + 1);
+}
