@@ -16,7 +16,7 @@ import { storedOverlay } from '../operations/overlay/setting.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
-import { openLocalNode } from './node.ts';
+import { openNodes } from './nodes.ts';
 import type { DependencyOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
 import { openSecrets } from './secrets.ts';
@@ -47,7 +47,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const store = openStore({ directory: stateDir });
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
-  const node = openLocalNode(options, { state: stateDir, overlay }, clock);
+  const nodes = openNodes(options, { state: stateDir, overlay }, clock);
   const {
     source,
     pullRequestMirror,
@@ -68,8 +68,9 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     store,
     state,
     ...secrets.ports,
-    ...node.ports,
-    checkSharedPaths: node.checkSharedPaths,
+    ...nodes.local.ports,
+    nodePorts: nodes.ports,
+    checkSharedPaths: nodes.local.checkSharedPaths,
     net: { http: sendHttpRequest, lookup: lookupDnsRecords },
     archives,
     trust: options.trust ? createTrustConfig(options.trust, ledger) : null,
@@ -100,7 +101,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       await archives.store.close().catch(() => {});
       await closeSource();
       ledger?.close();
-      await node.close();
+      await nodes.close();
       await secrets.close();
       store.close();
     },

@@ -1,6 +1,6 @@
-// Creates the adapters of the local node. They share one resolved endpoint, so they cannot disagree about TLS.
+// Creates the adapters of one node. They share one resolved endpoint, so they cannot disagree about TLS.
 
-import { resolveEngineHost } from '../adapters/docker/api/endpoint.ts';
+import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
 import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
 import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
@@ -21,15 +21,17 @@ export interface OpenNode {
   close(): Promise<void>;
 }
 
-export function openLocalNode(
+/** Does not connect. The node's own settings are in `options.engines[name]`. */
+export function openNode(
+  name: string,
+  host: EngineHost,
   options: DependencyOptions,
   directories: { readonly state: string; readonly overlay: string | null },
   clock: Clock,
 ): OpenNode {
-  const host = resolveEngineHost(process.env, options);
   const engine = openDockerEngine({ host, run, clock, redact: (text) => redactor.redact(text) });
   const jobs = openJobRunner({ host, clock });
-  const helperImage = options.archives?.helperImage ?? null;
+  const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
   const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, owner: OWNER });
   const checkSharedPaths = createSharedPathCheck(host, directories);
   return {

@@ -23,6 +23,8 @@ export interface DependencyOptions {
   readonly host?: string;
   /** Enables TLS for `host` with the ca.pem, cert.pem and key.pem in this directory. */
   readonly tlsDirectory?: string;
+  /** The nodes in windlass.yaml. `host` and `tlsDirectory` above override the entry `local`. */
+  readonly engines?: Readonly<Record<string, NodeOptions>>;
   readonly settleMs?: number;
   readonly settleSamples?: number;
   readonly pruneLimit?: number;
@@ -53,6 +55,16 @@ export interface DependencyOptions {
   readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
+}
+
+export interface NodeOptions {
+  readonly host?: string;
+  readonly context?: string;
+  readonly tlsDirectory?: string;
+  readonly sshKeyFile?: string;
+  readonly knownHostsFile?: string;
+  /** Replaces the helper image that is built from the controller's own programs. */
+  readonly helperImage?: string;
 }
 
 export interface ForgeSettings extends ForgeAddress {

@@ -79,12 +79,9 @@ function parseOverlay(flags: Flags, config: Controller | null): Pick<DependencyO
 
 function listUnsupported(config: Controller | null): readonly string[] {
   if (!config) return [];
-  const { sources = [], nodes = {}, vault } = config;
+  const { sources = [], vault } = config;
   return [
     ...(sources.length > 1 ? ['sources after the first'] : []),
-    ...Object.keys(nodes)
-      .filter((name) => name !== 'local')
-      .map((name) => `nodes.${name}`),
     ...(vault?.kind === 'openbao'
       ? []
       : (['address', 'mount', 'prefix', 'tokenFile', 'namespace', 'caFile'] as const)

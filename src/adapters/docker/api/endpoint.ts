@@ -36,12 +36,14 @@ export function readDockerConfig(folder: string): Readonly<Record<string, unknow
 export interface EngineSettings {
   /** Overrides DOCKER_HOST and the current context. */
   readonly host?: string;
+  /** Overrides DOCKER_HOST and the current context, unless `host` is set. */
+  readonly context?: string;
   /** Enables TLS for `host` with the certificates in this directory. */
   readonly tlsDirectory?: string;
 }
 
 export function resolveEngineHost(environment: Environment, settings: EngineSettings = {}): EngineHost {
-  const url = settings.host || environment['DOCKER_HOST'];
+  const url = settings.host || (settings.context ? undefined : environment['DOCKER_HOST']);
   if (url) {
     const usesTls = url.startsWith('https://') || Boolean(environment['DOCKER_TLS_VERIFY']);
     const defaultCertificates = usesTls ? environment['DOCKER_CERT_PATH'] || getDockerConfigDir(environment) : null;
@@ -49,7 +51,8 @@ export function resolveEngineHost(environment: Environment, settings: EngineSett
   }
   const folder = getDockerConfigDir(environment);
   const configured = readDockerConfig(folder)['currentContext'];
-  const context = environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
+  const context =
+    settings.context || environment['DOCKER_CONTEXT'] || (typeof configured === 'string' ? configured : '');
   if (context === '' || context === 'default') return { url: DEFAULT_HOST, certificates: null };
   return readContextHost(folder, context);
 }

@@ -82,10 +82,20 @@ const Trust = Type.Object(
 
 const Node = Type.Object(
   {
-    host: Type.String({
-      pattern: '^(?:unix:///|ssh://|tcp://|https?://)[^\\s]{1,500}$',
-      description: 'the address of an engine such as unix:///var/run/docker.sock or ssh://user@host',
-    }),
+    host: Type.Optional(
+      Type.String({
+        pattern: '^(?:unix:///|ssh://|tcp://|https?://)[^\\s]{1,500}$',
+        description: 'the address of an engine such as unix:///var/run/docker.sock or ssh://user@host',
+      }),
+    ),
+    context: Type.Optional(
+      Type.String({ pattern: '^[a-zA-Z0-9][a-zA-Z0-9_.+-]{0,254}$', description: 'the name of a Docker context' }),
+    ),
+    sshKeyFile: Type.Optional(Path),
+    knownHostsFile: Type.Optional(Path),
+    helperImage: Type.Optional(
+      Type.String({ pattern: '^[a-zA-Z0-9][^\\s]{0,499}$', description: 'an image reference' }),
+    ),
     id: Type.Optional(Type.String({ minLength: 1 })),
     ip: Type.Optional(Type.String({ minLength: 1 })),
     meshIp: Type.Optional(Type.String({ minLength: 1 })),
