@@ -4,7 +4,9 @@
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import type { Generation } from '../core/render/variant.ts';
+import { getProjectName } from '../core/state/stack-id.ts';
 import type { RetainedData } from './records/volume.ts';
+import { toVolumeKey } from './scopes/volume.ts';
 import type { State } from './state.ts';
 
 export const NO_GENERATION: Generation = { volumes: {}, folders: {} };
@@ -39,8 +41,8 @@ export const GENERATION_FOLDER = /^\.generation-\d+\//;
 export const generationFolder = (number: number, path: string): string => `.generation-${number}/${path}`;
 /** Returns the folder's declared path, without a generation prefix. */
 export const stripGenerationPrefix = (path: string): string => path.replace(GENERATION_FOLDER, '');
-export const generationVolume = (project: string, key: string, number: number): string =>
-  `${project}_${key}_g${number}`;
+export const generationVolume = (stack: string, key: string, number: number): string =>
+  `${getProjectName(stack)}_${key}_g${number}`;
 
 /** Names the volume that receives the contents that a staged volume replaces. */
 export const toRetainedVolumeName = (staged: string): string => staged.replace(/(_g\d+)?$/, '_before$1');
@@ -79,11 +81,11 @@ export function rediscoverGeneration(state: State, stack: string, treeDir: strin
   if (restores.some(({ plan, endedAtMs }) => plan.target === stack && endedAtMs === 0)) return;
   // A later restore has replaced such data, and returned the stack to its declared name.
   const isReplaced = (key: string, name: string): boolean =>
-    state.volume.retained.get(name) !== null ||
-    state.volume.retained.get(`${treeDir}/${name}`) !== null ||
+    state.volume.retained.get(toVolumeKey(stack, name)) !== null ||
+    state.volume.retained.get(toVolumeKey(stack, `${treeDir}/${name}`)) !== null ||
     index.observed.volumes.some(
       (volume) =>
-        volume.name.startsWith(`${stack}_${key}_before_g`) &&
+        volume.name.startsWith(`${getProjectName(stack)}_${key}_before_g`) &&
         parseGenerationNumber(volume.name) >= parseGenerationNumber(name),
     );
   const unknown = newer
@@ -103,13 +105,14 @@ export function rediscoverGeneration(state: State, stack: string, treeDir: strin
  * Lists the restored data that the stack mounts. If it has no containers, lists all restored volumes of its project.
  */
 function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) {
-  const containers = listProjectContainers(index, stack);
+  const project = getProjectName(stack);
+  const containers = listProjectContainers(index, project);
   const mounts = containers.flatMap((container) => container.mounts);
   const volumes =
     containers.length === 0 ? index.observed.volumes : mounts.flatMap(({ name }) => index.volumes.get(name) ?? []);
   return [
     ...volumes
-      .filter((volume) => volume.isRestored && volume.project === stack)
+      .filter((volume) => volume.isRestored && volume.project === project)
       .map(({ key, name }) => ({ kind: 'volumes' as const, key, name })),
     ...mounts
       .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
@@ -134,4 +137,4 @@ export function addGenerationCopies<File extends { readonly path: string; readon
 }
 
 export const putRetainedData = (state: State, retained: RetainedData): void =>
-  state.volume.retained.put(retained.name, retained);
+  state.volume.retained.put(toVolumeKey(retained.stack, retained.name), retained);

@@ -244,9 +244,8 @@ describe('a stack created by a request', () => {
   });
 
   const purged = async (world: RestoreWorld) => {
-    const { deps, observer: look } = world.ctx;
-    const facts = await world.sim.run(planPurge(deps, look, purgeOf('shop2'), never));
-    return facts.kind === 'wait' ? facts.why : await world.sim.run(purge(deps, facts.plan, never));
+    const facts = await world.sim.run(planPurge(world.ctx, purgeOf('shop2'), never));
+    return facts.kind === 'wait' ? facts.why : await world.sim.run(purge(world.ctx, facts.plan, never));
   };
   const names = (world: RestoreWorld) => listStacks(new OperationContext(world.sim.deps)).map(({ name }) => name);
 
@@ -372,9 +371,9 @@ describe('a stack that was restored', () => {
       const cliCtx = new OperationContext(deps);
       const { prunePlan: gone } = await previewPrune(cliCtx, ['shop']);
       await world.sim.run(pruneStacks(cliCtx, gone.digest, never, never, ['shop']));
-      const facts = await world.sim.run(planPurge(deps, world.ctx.observer, purgeOf('shop'), never));
+      const facts = await world.sim.run(planPurge(world.ctx, purgeOf('shop'), never));
       if (facts.kind === 'wait') throw new Error(facts.why);
-      await world.sim.run(purge(deps, facts.plan, never));
+      await world.sim.run(purge(world.ctx, facts.plan, never));
       expect([...world.sim.world.engine.volumes.keys()]).toEqual([]);
       expect(deps.state.stack.generations.get('shop')).toEqual({ volumes: {}, folders });
     } finally {

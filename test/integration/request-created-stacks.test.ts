@@ -147,10 +147,10 @@ describe('a stack created by a request', () => {
     const volumes = () => docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${PRUNED}`);
     const purged = async (): Promise<string> => {
       let why = '';
-      await withContext(async ({ deps, observer: look }) => {
-        const facts = await planPurge(deps, look, request, signal);
+      await withContext(async (ctx) => {
+        const facts = await planPurge(ctx, request, signal);
         if (facts.kind === 'wait') why = facts.why;
-        else await purge(deps, facts.plan, signal);
+        else await purge(ctx, facts.plan, signal);
       });
       return why;
     };

@@ -8,12 +8,14 @@ import { DirStore } from '../../src/adapters/archive/directory/dir-store.ts';
 import { encodeManifest, type Manifest } from '../../src/core/archive/manifest.ts';
 import type { PayloadRecord } from '../../src/core/archive/payload.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { getNodeName, getProjectName } from '../../src/core/state/stack-id.ts';
 import { computeBlobOid } from '../../src/operations/archive/synthetic-commit.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import type { NodePorts } from '../../src/ports/node.ts';
 import type { Disk, Payloads, PayloadTarget, VolumeFacts } from '../../src/ports/payloads.ts';
 import type { Scope, Vault } from '../../src/ports/vault.ts';
 import { State } from '../../src/state/state.ts';
-import { CrashError } from './docker/world.ts';
+import { CrashError, type SimWorld } from './docker/world.ts';
 import { SimDataMover } from './sim-data-mover.ts';
 import { type SimDependencies, SimEnvironment } from './sim-environment.ts';
 
@@ -74,12 +76,20 @@ export class CrashingProcess {
 export const crashPoints = (callLog: readonly string[]): readonly number[] =>
   callLog.flatMap((name, index) => (name === callLog[index - 1] && name === callLog[index + 1] ? [] : [index + 1]));
 
+/** A node's engine, with the text content of each of its volumes. */
+export interface RestoreNode {
+  readonly world: SimWorld;
+  readonly data: Map<string, string>;
+  readonly mover: SimDataMover;
+}
+
 export class RestoreWorld {
   readonly sim: SimEnvironment;
   readonly archives: DirStore;
   /** The text content of each volume. */
   readonly data = new Map<string, string>();
   readonly mover = new SimDataMover(this.data, (name) => this.sim.world.engine.volumes.has(name));
+  readonly #otherNodes = new Map<string, RestoreNode>();
   readonly secrets = new Map<string, string>();
   /** The policy of each generated secret: `<scope> <key>` maps to `<length> <alphabet>`. */
   readonly policies: Record<string, string> = {};
@@ -100,19 +110,45 @@ export class RestoreWorld {
     this.ctx = this.#open();
   }
 
+  /** Adds a node with its own engine and volumes, and restarts. */
+  addNode(name: string): RestoreNode {
+    const world = this.sim.addNode(name);
+    const data = new Map<string, string>();
+    this.#otherNodes.set(name, {
+      world,
+      data,
+      mover: new SimDataMover(data, (volume) => world.engine.volumes.has(volume)),
+    });
+    this.ctx = this.#open();
+    return this.node(name);
+  }
+
+  node(name: string): RestoreNode {
+    const found =
+      name === 'local' ? { world: this.sim.world, data: this.data, mover: this.mover } : this.#otherNodes.get(name);
+    if (!found) throw new Error(`there is no node ${name}`);
+    return found;
+  }
+
   #open(): OperationContext {
     const { process } = this;
     const { deps } = this.sim;
     const reads =
       /^(find|mark|list|read|inspectVolume|volumeSizeBytes|removeStaleHelpers|close|info|composeVersion|observe|events|resolve|logs)/;
     const store = process.guard('store', deps.store, (name) => /^(put|delete|append|journal$|forget)/.test(name));
+    const guardNode = (node: string, ports: NodePorts): NodePorts => ({
+      ...ports,
+      engine: process.guard('runtime', ports.engine, (name) => !reads.test(name)),
+      jobs: process.guard('oneShots', ports.jobs, (name) => /^(start|remove|kill)$/.test(name)),
+      payloads: process.guard('payloads', this.payloads(node), (name) => !reads.test(name)),
+    });
+    const nodePorts = new Map([...(deps.nodePorts ?? [])].map(([node, ports]) => [node, guardNode(node, ports)]));
     const opened: SimDependencies = {
       ...deps,
+      ...nodePorts.get('local'),
+      nodePorts,
       store,
       state: new State(store),
-      engine: process.guard('runtime', deps.engine, (name) => !reads.test(name)),
-      jobs: process.guard('oneShots', deps.jobs, (name) => /^(start|remove|kill)$/.test(name)),
-      payloads: process.guard('payloads', this.payloads(), (name) => !reads.test(name)),
       vault: process.guard('vault', this.vault(), (name) => /^(put|remove|mint)$/.test(name)),
       envelope: {
         recipient: async () => 'age1controller',
@@ -171,9 +207,9 @@ export class RestoreWorld {
     };
   }
 
-  payloads(): Payloads {
-    const { engine } = this.sim.world;
-    const { data } = this;
+  payloads(node = 'local'): Payloads {
+    const { world, data, mover } = this.node(node);
+    const { engine } = world;
     const inspectVolume = async (name: string): Promise<VolumeFacts | null> => {
       const found = engine.volumes.get(name);
       if (!found) return null;
@@ -190,9 +226,9 @@ export class RestoreWorld {
       return target.name;
     };
     const copy = this.process.guard('payloads', { continueCopy() {} }, () => true);
-    const { renamedAway } = this.mover;
+    const { renamedAway } = mover;
     return {
-      ...this.mover.open(() => copy.continueCopy()),
+      ...mover.open(() => copy.continueCopy()),
       read: (source) => {
         const text = source.kind === 'volume' ? (data.get(source.name) ?? '') : '';
         const facts = {
@@ -237,10 +273,11 @@ export class RestoreWorld {
   }
 
   /** Returns the text in the volume or folder that a container mounts at `target`. */
-  readMount(container: string, target: string): string {
-    const mount = this.sim.world.container(container).spec.mounts.find((candidate) => candidate.destination === target);
+  readMount(container: string, target: string, node = 'local'): string {
+    const { world, data } = this.node(node);
+    const mount = world.container(container).spec.mounts.find((candidate) => candidate.destination === target);
     if (!mount) throw new Error(`${container} mounts nothing at ${target}`);
-    if (mount.kind === 'volume') return this.data.get(mount.name) ?? '';
+    if (mount.kind === 'volume') return data.get(mount.name) ?? '';
     const file = join(mount.source, 'content');
     return existsSync(file) ? readFileSync(file, 'utf8') : '';
   }
@@ -310,9 +347,9 @@ export class RestoreWorld {
       madeAtMs: this.sim.clock.nowMs(),
       stack,
       purpose: 'backup',
-      project: stack,
+      project: getProjectName(stack),
       group: null,
-      node: 'local',
+      node: getNodeName(stack),
       runtime: 'compose',
       revision: null,
       spec: { apiVersion: 'windlass/v1', kind: 'Stack', hooks: declared.hooks },
@@ -346,7 +383,7 @@ export class RestoreWorld {
       images: [],
       volumes: [...Object.keys(content.volumes), ...(content.left ?? [])].map((key) => ({
         key,
-        name: `${stack}_${key}`,
+        name: `${getProjectName(stack)}_${key}`,
         external: false,
         driver: 'local',
         driverOpts: {},

@@ -1,9 +1,11 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
+
 import { type Static, type TSchema, Type } from 'typebox';
 import { Fault } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
+import { getProjectName } from '../state/stack-id.ts';
 import { canonicalBytes, MAX_DEPTH, measureJsonDepth, sha256Hex } from './canonical-json.ts';
 import { COVERAGE_STATUSES, MOUNT_TYPES } from './coverage.ts';
 import type { PayloadRecord, ResticLocation } from './payload.ts';
@@ -24,6 +26,8 @@ const Id = Type.Integer({ minimum: 0, maximum: 0xffffffff });
 const Mode = Type.String({ pattern: '^[0-7]{3,5}$' });
 const AtMs = Type.Integer({ minimum: 0, maximum: 8_640_000_000_000_000 });
 const Name = Type.String({ pattern: '^[a-z0-9][a-z0-9_-]{0,62}$' });
+/** `NAME` on the local node, and `NAME@NODE` on any other. */
+const StackId = Type.String({ pattern: '^[a-z0-9][a-z0-9_-]{0,62}(?:@(?!local$)[a-z0-9][a-z0-9_-]{0,62})?$' });
 const Service = Type.String({ pattern: '^[A-Za-z0-9._-]{1,255}$' });
 const Line = Type.String({ maxLength: 4_096, pattern: '^[^\\u0000-\\u001f]*$' });
 const Path = Type.String({ minLength: 1, maxLength: 4_096, pattern: '^[^\\u0000]*$' });
@@ -89,7 +93,7 @@ const requiredFields = {
   format: Type.Literal(ARCHIVE_FORMAT),
   version: Type.Integer({ minimum: 1, maximum: MANIFEST_VERSION }),
   madeAtMs: AtMs,
-  stack: Name,
+  stack: StackId,
   payloads: Type.Array(Payload, { maxItems: 100_000 }),
 };
 
@@ -135,7 +139,7 @@ const derivableFields = {
   replicas: mapOf(Service, Count, 'replica counts, by service'),
   integrate: mapOf(
     { type: 'string' },
-    Type.Object({ provider: Name, app: orNull(Name) }, strict),
+    Type.Object({ provider: StackId, app: orNull(Name) }, strict),
     'the provider stack and its app, by plug',
   ),
   /** Project files from git, by their path in the project folder. */
@@ -244,7 +248,7 @@ const FIELD_DEFAULTS: Readonly<Record<Exclude<DerivedField, 'project' | 'volumes
   windlass: '',
 };
 
-const Edge = Type.Object({ consumer: Name, plug: Line, provider: Name }, strict);
+const Edge = Type.Object({ consumer: StackId, plug: Line, provider: StackId }, strict);
 const Group = Type.Object(
   {
     format: Type.Literal(GROUP_FORMAT),
@@ -252,7 +256,7 @@ const Group = Type.Object(
     madeAtMs: AtMs,
     group: Name,
     /** The archive ID of each stack in the group. */
-    members: Type.Array(Type.Object({ stack: Name, archive: Digest }, strict), { minItems: 1, maxItems: 10_000 }),
+    members: Type.Array(Type.Object({ stack: StackId, archive: Digest }, strict), { minItems: 1, maxItems: 10_000 }),
     /** The integrations between stacks. A provider may be outside the group. */
     edges: Type.Array(Edge, { maxItems: 100_000 }),
     windlass: Line,
@@ -336,7 +340,7 @@ export function readManifest(bytes: Uint8Array): ParsedArchive | ParsedGroup {
   }
   const stored = value as Partial<Manifest> & Pick<Manifest, 'stack' | 'payloads'>;
   const derived = (Object.keys(derivableFields) as DerivedField[]).filter((field) => !Object.hasOwn(stored, field));
-  const project = stored.project ?? stored.stack;
+  const project = stored.project ?? getProjectName(stored.stack);
   const filled = Object.fromEntries(
     derived.map((field) => {
       if (field === 'project') return [field, project];

@@ -34,7 +34,7 @@ export async function hasRestartedSinceMove(
   services: ReadonlySet<string>,
 ): Promise<boolean> {
   const moving = getMoveMarker(ctx, stack);
-  const containers = listProjectContainers(await ctx.observer.observe([project]), project);
+  const containers = listProjectContainers(await ctx.forStack(stack).observer.observe([project]), project);
   return containers.some(({ id, service, oneOff, state, detail }) => {
     if (!services.has(service) || oneOff) return false;
     if (state === 'running' || state === 'restarting') return true;
@@ -49,7 +49,7 @@ export const abandonMove = ({ deps: { state } }: OperationContext, stack: string
 
 /** With `move`, the containers stay quiesced until that move ends. */
 export async function quiesceStack(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   project: string,
   modes: ReadonlyMap<string, Quiesce>,
@@ -57,8 +57,9 @@ export async function quiesceStack(
   move?: string,
   note?: (line: string) => void,
 ): Promise<void> {
+  const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
-  const quiesced = await planQuiesce(ctx, project, modes);
+  const quiesced = await planQuiesce(ctx, stack, modes);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
   // A resumed move must keep the containers that it has already recorded.
   const previous =

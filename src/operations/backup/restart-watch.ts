@@ -1,8 +1,10 @@
 // Waits for containers that were stopped or paused to become healthy again. All waits share the stack's deploy timeout.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { createContainerFault, findFailure, isReady, POLL_MS } from '../runtime/compose/wait.ts';
@@ -59,7 +61,7 @@ export class RestartWatch {
 
   async #wait(isAwaited: (container: ObservedContainer) => boolean, stableMs: number): Promise<Fault | null> {
     const { deps, observer } = this.#ctx;
-    const project = this.#applied?.project ?? this.#stack;
+    const project = this.#applied?.project ?? getProjectName(this.#stack);
     const announced = new Set<string>();
     let stable = { starts: '', sinceMs: deps.clock.nowMs() };
     for (;;) {

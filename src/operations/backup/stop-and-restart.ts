@@ -1,11 +1,13 @@
 // Stops running containers, and starts the same ones again as Compose would: in dependency and health order, with their
 // lifecycle hooks and their shared namespaces. The caller stores the list of containers, so that it survives a crash.
+
 import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isLater } from '../../core/diff/namespaces.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
@@ -39,11 +41,11 @@ const observeProject = async (ctx: OperationContext, project: string): Promise<r
  */
 export async function planQuiesce(
   ctx: OperationContext,
-  project: string,
+  stack: string,
   modes: ReadonlyMap<string, Quiesce>,
 ): Promise<readonly QuiescedContainer[]> {
-  const running = (await observeProject(ctx, project)).filter(isUp);
-  const declared = sortByStartOrder(ctx.deps.store.applied(project)?.desired.services ?? []).map(({ name }) => name);
+  const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isUp);
+  const declared = sortByStartOrder(ctx.deps.store.applied(stack)?.desired.services ?? []).map(({ name }) => name);
   const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
   const planned: QuiescedContainer[] = [];
   const restarted = new Set<string>();
@@ -143,7 +145,7 @@ class RestartRun {
   constructor(ctx: OperationContext, stack: string, quiesced: readonly QuiescedContainer[], options: StopOptions) {
     this.#ctx = ctx;
     this.#stack = stack;
-    this.#project = ctx.deps.store.applied(stack)?.project ?? stack;
+    this.#project = ctx.deps.store.applied(stack)?.project ?? getProjectName(stack);
     this.#quiesced = quiesced;
     this.#signal = options.signal;
     this.#watch = new RestartWatch(ctx, stack, quiesced, options);
@@ -247,6 +249,7 @@ async function rejoinOtherStacks(
 ): Promise<void> {
   const { deps } = ctx;
   for (const { stack: other, project, desired } of deps.store.allApplied()) {
+    if (getNodeName(other) !== ctx.node.name) continue;
     if (other === stack || !desired.services.some(({ strangers }) => strangers)) continue;
     const index = await ctx.observer.observe([project]);
     const parents = index.observed.containers.filter(({ id }) => quiesced.some((container) => container.id === id));
@@ -256,7 +259,7 @@ async function rejoinOtherStacks(
     if (cutOff.length === 0) continue;
     const fault = await catchRefusal(
       withLeases(deps, [other], { signal, outermost: true }, async (signal) => {
-        const planned = await planQuiesce(ctx, project, new Map(cutOff.map(({ service }) => [service, 'stop'])));
+        const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
         const previous = deps.state.stack.quiesced.get(other);
         if (previous) return;
         deps.state.stack.quiesced.put(other, planned);

@@ -9,6 +9,7 @@ import type { EventReason, HookRecord, RunRecord } from '../../core/status/event
 import type { Written } from '../../ports/files.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackUninstallPhases } from '../hooks/completed-phases.ts';
@@ -100,7 +101,7 @@ async function runUninstall(
     const { observed } = await observer.observe('known');
     for (const volume of observed.volumes)
       if (volume.project === applied.project)
-        state.volume.orphaned.put(volume.name, {
+        state.volume.orphaned.put(toVolumeKey(applied.stack, volume.name), {
           volume: volume.name,
           stack: applied.stack,
           sinceMs: clock.nowMs(),

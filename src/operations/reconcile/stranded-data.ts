@@ -5,6 +5,7 @@ import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { checkAdoption } from '../overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
@@ -50,7 +51,7 @@ function checkLostSecrets(
     ...desired.volumes
       .filter((volume) => index.volumes.get(volume.name)?.project === desired.project)
       // A recorded uninstall leaves the stack's secrets in the vault, so the missing ones must be new.
-      .filter((volume) => state.volume.orphaned.get(volume.name) === null)
+      .filter((volume) => state.volume.orphaned.get(toVolumeKey(name, volume.name)) === null)
       .map((volume) => `volume ${volume.name}`),
   ];
   if (existing === undefined) return null;

@@ -1,17 +1,18 @@
 // Plans and executes a purge, which deletes a stack's volumes. The caller must have claimed an authorised request.
+
 import { Fault } from '../../core/fault.ts';
 import type { Purge } from '../../core/spec/kinds/request.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Observed, ObservedVolume } from '../../core/state/observed.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
 import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import type { PurgePlan } from '../../state/records/request-intent.ts';
-import { OperationContext } from '../context.ts';
-import type { Dependencies } from '../dependencies.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
+import type { OperationContext } from '../context.ts';
 import { listInventory, listUndeclared } from '../lifecycle/inventory.ts';
 import { listOrphanedVolumes } from '../lifecycle/uninstall.ts';
 import { deleteRequestStack, isCreatedByRequest } from '../reconcile/request-stacks.ts';
-import { EngineObserver } from '../runtime/engine-observer.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 
 export const purgeDigest = (plan: PurgePlan): string =>
@@ -27,17 +28,16 @@ type VolumeSelection =
   | { readonly kind: 'wait'; readonly why: string };
 
 /** Resolves the request's volume names, regardless of whether the volumes are in use. Changes nothing. */
-export async function resolvePurgeVolumes(
-  deps: Dependencies,
-  observer: EngineObserver,
-  request: Purge,
-): Promise<VolumeSelection> {
+export async function resolvePurgeVolumes(ctx: OperationContext, request: Purge): Promise<VolumeSelection> {
+  const { deps, observer } = ctx.forStack(request.stack);
   const { observed } = await observer.observe('known');
   const { stack } = request;
   const orphaned = new Set(
     listOrphanedVolumes(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])),
   );
-  const stackVolumes = observed.volumes.filter((volume) => volume.project === stack || orphaned.has(volume.name));
+  const stackVolumes = observed.volumes.filter(
+    (volume) => volume.project === getProjectName(stack) || orphaned.has(volume.name),
+  );
   const names = new Set<string>();
   for (const requestedName of request.volumes === 'all' ? stackVolumes.map((volume) => volume.name) : request.volumes) {
     const matches = matchVolumes(requestedName, stackVolumes);
@@ -65,21 +65,17 @@ export async function resolvePurgeVolumes(
 }
 
 /** Plans the purge without changing anything. The request waits while a container uses one of the volumes. */
-export async function planPurge(
-  deps: Dependencies,
-  observer: EngineObserver,
-  request: Purge,
-  signal: AbortSignal,
-): Promise<PurgePlanResult> {
+export async function planPurge(ctx: OperationContext, request: Purge, signal: AbortSignal): Promise<PurgePlanResult> {
+  const { deps } = ctx.forStack(request.stack);
   if (!deps.payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
-  const selection = await resolvePurgeVolumes(deps, observer, request);
+  const selection = await resolvePurgeVolumes(ctx, request);
   if (selection.kind === 'wait') return selection;
   const { stack } = request;
   const { names, observed } = selection;
   for (const container of observed.containers) {
     const used = container.mounts.find((mount) => mount.kind === 'volume' && names.has(mount.name));
     if (used) {
-      const fleet = container.project === stack ? await loadValidFleet(deps) : null;
+      const fleet = container.project === getProjectName(stack) ? await loadValidFleet(ctx) : null;
       const isPruneCandidate =
         fleet !== null && listUndeclared(fleet, listInventory(deps)).some((candidate) => candidate.stack === stack);
       const nextStep = isPruneCandidate ? `run \`windlass prune ${stack}\`` : 'remove the stack from the fleet';
@@ -120,8 +116,13 @@ function describeUnknownVolume(
  * Removes the planned volumes and returns their names. It is safe to repeat after a crash: a volume with the same name
  * but a different creation time is never removed.
  */
-export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSignal): Promise<readonly string[]> {
-  const { payloads, state } = deps;
+export async function purge(
+  parent: OperationContext,
+  plan: PurgePlan,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const ctx = parent.forStack(plan.stack);
+  const { payloads, state } = ctx.deps;
   if (!payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
   for (const { name, createdAt } of plan.volumes) {
     signal.throwIfAborted();
@@ -131,31 +132,32 @@ export async function purge(deps: Dependencies, plan: PurgePlan, signal: AbortSi
         data: { volume: name },
       });
     if (volume !== null) await payloads.removeVolume(name, signal);
-    state.volume.orphaned.delete(name);
-    state.volume.retained.delete(name);
+    state.volume.orphaned.delete(toVolumeKey(plan.stack, name));
+    state.volume.retained.delete(toVolumeKey(plan.stack, name));
   }
-  await clearPurgedStack(deps, plan.stack);
+  await clearPurgedStack(ctx, plan.stack);
   return plan.volumes.map((volume) => volume.name);
 }
 
 /**
  * Deletes the state of an undeclared stack once it has no containers or volumes, so that it is not redeployed empty.
  */
-async function clearPurgedStack(deps: Dependencies, stack: string): Promise<void> {
+async function clearPurgedStack(ctx: OperationContext, stack: string): Promise<void> {
+  const { deps } = ctx;
   const { state } = deps;
-  const fleet = await loadValidFleet(deps);
+  const fleet = await loadValidFleet(ctx);
   if (fleet === null || fleet.stacks.has(stack) || fleet.broken.has(stack)) return;
   const record = listInventory(deps).find((entry) => entry.stack === stack);
-  const project = record?.project ?? stack;
-  const { observed } = await new EngineObserver(deps.engine).observe('known');
+  const project = record?.project ?? getProjectName(stack);
+  const { observed } = await ctx.observer.observe('known');
   if ([...observed.containers, ...observed.volumes].some((resource) => resource.project === project)) return;
   if (record === undefined) clearGenerationVolumes(state, stack);
   else if (isCreatedByRequest(state, record)) deleteRequestStack(state, stack, true);
 }
 
 /** Returns null if the fleet is unreadable or has errors, because its declared stacks are then unknown. */
-async function loadValidFleet(deps: Dependencies): Promise<LoadedFleet | null> {
-  const live = await readCurrentFleet(new OperationContext(deps)).catch(() => null);
+async function loadValidFleet(ctx: OperationContext): Promise<LoadedFleet | null> {
+  const live = await readCurrentFleet(ctx).catch(() => null);
   const isValid = live?.fleet.diagnostics.every((diagnostic) => diagnostic.severity !== 'error');
   return live !== null && isValid === true ? live.fleet : null;
 }

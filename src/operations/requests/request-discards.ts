@@ -14,22 +14,23 @@ import { resolvePurgeVolumes } from './purge.ts';
  * and NOT_FOUND for missing volumes.
  */
 export async function listRequestDiscards(
-  { deps, observer }: OperationContext,
+  ctx: OperationContext,
   request: Request,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
+  const { deps } = ctx;
   if (request.kind === 'Purge') {
-    const selection = await resolvePurgeVolumes(deps, observer, request);
+    const selection = await resolvePurgeVolumes(ctx, request);
     if (selection.kind === 'wait') throw new Fault('NOT_FOUND', selection.why);
     const volumes = [...selection.names].sort().map((name) => ({ kind: 'volume' as const, name }));
-    return measureDiscards(deps, request.stack, volumes, null, signal);
+    return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
   const { archives } = requireArchiveTools(deps);
   const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
     const { manifest } = await readArchive(archives, archive);
     return measureDiscards(
-      deps,
+      ctx,
       target,
       listDataReplacedByArchive(deps, deps.store.applied(target), manifest),
       manifest.madeAtMs,

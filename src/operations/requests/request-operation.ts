@@ -27,7 +27,7 @@ export async function planRequestOperation(
   try {
     switch (request.kind) {
       case 'Purge': {
-        const planned = await planPurge(ctx.deps, ctx.observer, request, signal);
+        const planned = await planPurge(ctx, request, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'purge', plan: planned.plan } };
       }
       case 'Restore': {
@@ -145,7 +145,7 @@ export async function executeRequestOperation(
   options: Pick<RestoreOptions, 'signal' | 'note'>,
 ): Promise<string> {
   if (work.operation === 'purge') {
-    const removed = await purge(ctx.deps, work.plan, options.signal);
+    const removed = await purge(ctx, work.plan, options.signal);
     return removed.length === 0 ? 'there was nothing to remove' : `removed ${removed.join(', ')}`;
   }
   const trigger = formatRequestTrigger(id);

@@ -1,7 +1,9 @@
 // Evaluates and deploys one stack for a restore, its first boot or its rollback.
+
 import { Fault } from '../../core/fault.ts';
 import type { ArchivedImages } from '../../core/images/archived-images.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { canonicalJson } from '../../engine/digest.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
@@ -44,18 +46,19 @@ export async function evaluateForRestore(
 
 /** Without `archived`, a deployed service keeps its image. Throws a Fault if the stack cannot be deployed. */
 export async function evaluateWithImages(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   commit: string,
   archived?: ArchivedImages,
   stopped: readonly Applied[] = [],
 ): Promise<EvaluatedStack> {
+  const ctx = parent.forStack(stack);
   const snapshot = await ctx.reader.read(commit);
   const leaving: OutgoingStacks = { ...NO_OUTGOING_STACKS, quiesced: stopped };
   const [result] = await ctx.evaluator.evaluate(
     [stack],
     snapshot,
-    await ctx.observer.observe([stack]),
+    await ctx.observer.observe([getProjectName(stack)]),
     leaving,
     undefined,
     { reusesBuilds: true, archived },
@@ -74,11 +77,12 @@ export async function evaluateWithImages(
 
 /** Deploys one stack with the hooks of `operation`, resuming a matching attempt. Throws the deploy's Fault. */
 export async function deployForRestore(
-  ctx: OperationContext,
+  parent: OperationContext,
   evaluated: EvaluatedStack,
   operation: 'restore' | 'heal',
   signal: AbortSignal,
 ): Promise<EvaluatedStack> {
+  const ctx = parent.forStack(evaluated.name);
   const { store, clock } = ctx.deps;
   const { digest } = evaluated.resolved.desired;
   const previous = store.attempt(evaluated.name);

@@ -1,8 +1,10 @@
 // Ends a restore whose stack runs on the restored data: brings back the other users, and retains the replaced data.
+
 import { asFault } from '../../core/fault.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../ports/data-mover.ts';
 import { GENERATION_FOLDER, putRetainedData } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
@@ -59,14 +61,15 @@ function retain(
 function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   const { deps } = journal.ctx;
   const { retained, orphaned } = deps.state.volume;
-  const { replaced } = journal.plan;
+  const { replaced, target } = journal.plan;
+  const isRetained = (name: string): boolean => retained.get(toVolumeKey(target, name)) !== null;
   const { targets = [], moves = [] } = journal.record.switch ?? {};
   const untilMs = nowMs + RESTORE_GRACE_MS;
   const until = new Date(untilMs).toISOString();
   for (const { from, to } of moves.filter(({ role, state }) => role === 'retain' && state !== 'skipped')) {
     const [live, copy] = [getLocationName(from), getLocationName(to)];
     // Other data, such as that of a pruned stack, is in no safety archive, and no approver agreed to discard it.
-    const expires = replaced.some(({ name }) => name === live) || retained.get(live) || retained.get(copy);
+    const expires = replaced.some(({ name }) => name === live) || isRetained(live) || isRetained(copy);
     if (expires) retain(journal, to.kind, copy, nowMs, untilMs);
     journal.report(
       describeLocation(from),
@@ -75,8 +78,8 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   }
   const switched = targets.map(({ live }) => getLocationName(live));
   for (const name of switched) {
-    retained.delete(name);
-    orphaned.delete(name);
+    retained.delete(toVolumeKey(target, name));
+    orphaned.delete(toVolumeKey(target, name));
   }
   for (const { kind, name } of replaced) {
     if (switched.some((live) => name === live || name.startsWith(`${live}/`))) continue;
@@ -104,7 +107,7 @@ async function removeSwitchedCopies(journal: RestoreJournal, signal: AbortSignal
   for (const copy of copies)
     try {
       await (copy.kind === 'volume' ? payloads.removeVolume(copy.name, signal) : payloads.removePath(copy, signal));
-      if (copy.kind === 'volume') state.volume.owners.delete(copy.name);
+      if (copy.kind === 'volume') state.volume.owners.delete(toVolumeKey(plan.target, copy.name));
     } catch (error) {
       retain(journal, copy.kind, getLocationName(copy), clock.nowMs(), clock.nowMs());
       journal.report(

@@ -2,6 +2,7 @@
 
 import { parseDocument, stringifyDocument } from '../../core/spec/yaml.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
@@ -23,20 +24,26 @@ export interface BootOptions {
 }
 
 const SUFFIX = '-boot1';
-export const toFirstBootName = (target: string): string => `${target.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+export const toFirstBootName = (target: string): string =>
+  formatStackId(`${getProjectName(target).slice(0, 63 - SUFFIX.length)}${SUFFIX}`, getNodeName(target));
 
 const buildRestoreHooks = ({ restoreJobs }: RestorePlan) => ({ post_restore: restoreJobs.map((job) => ({ job })) });
 
 /** Declares the stack under its temporary name, with no published ports and only the restore jobs as hooks. */
 function buildBootCommit(plan: RestorePlan): SyntheticCommit {
   const name = toFirstBootName(plan.target);
+  const declaresTarget = (document: Record<string, unknown>): boolean =>
+    formatStackId(String(document['name']), String(document['node'])) === plan.target;
   const files = plan.made.files.map((file) => {
     if (file.text === undefined || file.path === 'fleet.yaml') return file;
     const value = parseDocument(file.path, file.text).parsed?.value as Record<string, unknown> | undefined;
-    if (value?.['kind'] !== 'Stack' || value['name'] !== plan.target) return file;
+    if (value?.['kind'] !== 'Stack' || !declaresTarget(value)) return file;
     const { hooks: _hooks, ports: _ports, ...rest } = value;
     const hooks = plan.restoreJobs.length > 0 ? { hooks: buildRestoreHooks(plan) } : {};
-    return createSyntheticFile(file.path, stringifyDocument({ ...rest, ...hooks, name, prune: false }));
+    return createSyntheticFile(
+      file.path,
+      stringifyDocument({ ...rest, ...hooks, name: getProjectName(name), prune: false }),
+    );
   });
   const { ports: _ports, ...synthetic } = plan.made;
   return { ...synthetic, ...listBootData(plan), stack: name, files, isolated: true };
@@ -100,9 +107,10 @@ export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, 
   const name = toFirstBootName(plan.target);
   // The generation is stored first, so without it there is nothing to remove.
   if (state.stack.generations.get(name) === null) return;
-  await ctx.runtimeFor(name).remove({ project: name }, signal);
+  const project = getProjectName(name);
+  await ctx.runtimeFor(name).remove({ project }, signal);
   const { volumes } = (await ctx.observer.observe('known')).observed;
-  for (const volume of volumes) if (volume.project === name) await payloads.removeVolume(volume.name, signal);
+  for (const volume of volumes) if (volume.project === project) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   state.clearStack(name, 'reset');
   state.archive.syntheticCommits.delete(computeSyntheticId(buildBootCommit(plan)));

@@ -1,4 +1,5 @@
 // Creates the record that lets a restore resume after a crash.
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
@@ -28,7 +29,8 @@ export const createRestoreRecord = (
   items: {},
 });
 
-export async function listProjectVolumes(ctx: OperationContext, project: string): Promise<readonly string[]> {
-  const { volumes } = (await ctx.observer.observe('known')).observed;
+export async function listProjectVolumes(ctx: OperationContext, stack: string): Promise<readonly string[]> {
+  const project = getProjectName(stack);
+  const { volumes } = (await ctx.forStack(stack).observer.observe('known')).observed;
   return volumes.filter((volume) => volume.project === project).map((volume) => volume.name);
 }

@@ -83,13 +83,14 @@ export async function resumeRestore(
       // Another process may have continued the restore until it released the lease.
       const current = ctx.deps.state.request.restores.get(id);
       if (current?.endedAtMs !== 0) return;
-      await runRestore(
-        new RestoreJournal(ctx.forStack(current.plan.target), current, options.note, options.onTransfer),
-        {
-          ...options,
-          signal,
-        },
-      );
+      const targetCtx = ctx.forStack(current.plan.target);
+      const { payloads, settings } = targetCtx.deps;
+      // A helper container outlives its process and its connection, and may still be writing to the data.
+      await payloads?.removeStaleHelpers(settings.hasEnded, signal);
+      await runRestore(new RestoreJournal(targetCtx, current, options.note, options.onTransfer), {
+        ...options,
+        signal,
+      });
     },
   );
 }

@@ -1,8 +1,11 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
+
 import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
 import type { RetainedData } from '../../state/records/volume.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
@@ -47,7 +50,10 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;
   if (retained.kind === 'volume') {
     if (Object.values(generation.volumes).includes(retained.name)) return true;
-    return store.allApplied().some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
+    return store
+      .allApplied()
+      .filter(({ stack }) => getNodeName(stack) === getNodeName(retained.stack))
+      .some(({ desired }) => desired.volumes.some((volume) => volume.name === retained.name));
   }
   // A restore does not move a mount that the archive lacks, such as an excluded subfolder or a single file.
   const mounts = applied.desired.services.flatMap(listServiceMounts);
@@ -72,12 +78,17 @@ export async function removeDataFolder(
   }
 }
 
-/** Removes unused data whose grace period has ended. Data that cannot be removed stays listed for a retry. */
+/**
+ * Removes the unused data on the context's node whose grace period has ended. Data that cannot be removed stays listed
+ * for a retry.
+ */
 export async function removeExpiredData(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   const { state, clock, payloads, engine: runtime } = ctx.deps;
   releaseSafetyArchives(state, clock.nowMs());
   deleteExpiredRecords(state, clock.nowMs());
-  const expired = state.volume.retained.list().filter((retained) => retained.untilMs <= clock.nowMs());
+  const expired = state.volume.retained
+    .list()
+    .filter(({ stack, untilMs }) => getNodeName(stack) === ctx.node.name && untilMs <= clock.nowMs());
   if (expired.length === 0 || payloads === null) return [];
   const { containers } = (await ctx.observer.observe('known')).observed;
   const removed: string[] = [];
@@ -91,8 +102,8 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
     for (const user of users) await runtime.remove(user.id, signal);
     if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
     else await removeDataFolder(ctx.deps, retained.name, signal);
-    state.volume.owners.delete(retained.name);
-    state.volume.retained.delete(retained.name);
+    state.volume.owners.delete(toVolumeKey(retained.stack, retained.name));
+    state.volume.retained.delete(toVolumeKey(retained.stack, retained.name));
     removed.push(retained.name);
   };
   let failed: { readonly error: unknown } | null = null;

@@ -1,5 +1,7 @@
 // Returns a stack to the data, secrets and revision that it had before a failed restore.
+
 import { asFault, Fault } from '../../core/fault.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
@@ -36,7 +38,7 @@ export async function rollBack(journal: RestoreJournal): Promise<void> {
     if (applied && plan.live !== null) {
       await redeployPrevious(journal, applied.revision, signal);
     } else if (plan.live === null) {
-      await journal.ctx.runtimeFor(target).remove({ project: target }, signal);
+      await journal.ctx.runtimeFor(target).remove({ project: getProjectName(target) }, signal);
       await removePlaintext(journal.ctx.deps, target);
       const { payloads } = requireArchiveTools(journal.ctx.deps);
       for (const name of await listProjectVolumes(journal.ctx, target))
@@ -98,7 +100,10 @@ async function removeJobContainers(journal: RestoreJournal, signal: AbortSignal)
   ]);
   const { containers } = (await journal.ctx.observer.observe('known')).observed;
   for (const container of containers)
-    if (container.project === journal.plan.target && container.mounts.some((mount) => names.has(mount.name)))
+    if (
+      container.project === getProjectName(journal.plan.target) &&
+      container.mounts.some((mount) => names.has(mount.name))
+    )
       await journal.ctx.deps.engine.remove(container.id, signal);
 }
 

@@ -1,9 +1,12 @@
 // Writes and verifies the archived data next to the live data, and removes these copies again.
+
 import { basename } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { Payloads } from '../../ports/payloads.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
+import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
 import { getTreeDir } from '../resolve/paths.ts';
@@ -42,7 +45,7 @@ export async function stageData(journal: RestoreJournal, signal: AbortSignal): P
       driverOpts: staged.driverOpts,
       labels: {
         ...staged.labels,
-        'com.docker.compose.project': target,
+        'com.docker.compose.project': getProjectName(target),
         'com.docker.compose.volume': staged.key,
         // Compose would take an empty hash for a changed definition.
         ...(staged.hash === '' ? {} : { 'com.docker.compose.config-hash': staged.hash }),
@@ -97,7 +100,7 @@ async function removeStagedVolume(journal: RestoreJournal, name: string, signal:
   if (found?.labels[LABELS.restore] === journal.record.id) await payloads.removeVolume(name, signal);
   // A later volume with the same name must have its ownership set again.
   if (found === null || found.labels[LABELS.restore] === journal.record.id)
-    journal.ctx.deps.state.volume.owners.delete(name);
+    journal.ctx.deps.state.volume.owners.delete(toVolumeKey(journal.plan.target, name));
 }
 
 export async function removeStagedData(journal: RestoreJournal, signal: AbortSignal): Promise<void> {

@@ -28,9 +28,9 @@ export async function withTransferHooks<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const { before, after } = selectOperationPhases(operation);
-  await runPhases(ctx, operation, stacks.from, before, 'deployed', options);
+  await runPhases(ctx.forStack(stacks.from), operation, stacks.from, before, 'deployed', options);
   const result = await work();
-  await runPhases(ctx, operation, stacks.to, after, 'this', options);
+  await runPhases(ctx.forStack(stacks.to), operation, stacks.to, after, 'this', options);
   return result;
 }
 

@@ -7,6 +7,9 @@ import { readArchiveBlob } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { toTargetScope } from './plan/synthetic-stack.ts';
 
+const NAME = '[a-z0-9][a-z0-9_-]{0,62}';
+const SCOPE = new RegExp(`^(?:stack/${NAME}(?:@${NAME})?|group/${NAME}|fleet)$`);
+
 export interface VaultValue {
   readonly scope: string;
   readonly key: string;
@@ -36,7 +39,7 @@ export async function openVaultValues(
   }
   const isValue = (entry: Partial<VaultValue> | null): entry is VaultValue =>
     typeof entry?.scope === 'string' &&
-    /^(?:(?:stack|group)\/[a-z0-9][a-z0-9_-]{0,62}|fleet)$/.test(entry.scope) &&
+    SCOPE.test(entry.scope) &&
     typeof entry.key === 'string' &&
     typeof entry.value === 'string';
   if (!Array.isArray(values) || !values.every(isValue)) throw invalid();

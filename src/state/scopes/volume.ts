@@ -1,9 +1,17 @@
-// The values that are stored per volume. The ID is the volume's name on the engine.
+// The values that are stored per volume. `toVolumeKey` gives the ID.
 
 import type { VolumeOwner } from '../../core/state/desired.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { OrphanedVolume, RetainedData } from '../records/volume.ts';
 import { Repository } from '../repository.ts';
+
+/** A volume name or path is unique only per node. Neither can start with `@`, so the keys of `local` need no prefix. */
+export function toVolumeKey(stack: string, name: string): string {
+  const node = getNodeName(stack);
+  return node === LOCAL_NODE ? name : `@${node}/${name}`;
+}
 
 export function defineVolumeScope(store: StateStore) {
   return {

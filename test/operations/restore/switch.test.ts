@@ -439,7 +439,7 @@ describe('the declared volume', () => {
     expect(world.data.get('shop_data_before_g1')).toBe('damaged data');
     world.sim.world.remove('shop-web-1');
     const request = { stack: 'shop', volumes: ['data'] } as Parameters<typeof planPurge>[2];
-    expect(await planPurge(world.ctx.deps, world.ctx.observer, request, never)).toMatchObject({
+    expect(await planPurge(world.ctx, request, never)).toMatchObject({
       plan: { volumes: [{ name: 'shop_data' }, { name: 'shop_data_before_g1' }] },
     });
   });

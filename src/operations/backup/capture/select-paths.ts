@@ -12,6 +12,7 @@ import {
   listExcludedPaths,
   matchesAnyGlob,
 } from '../../../core/spec/backup-selection.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import { listAllServiceFiles } from '../../mounted-files/roots.ts';
 import { isAtOrBelow, leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
@@ -237,6 +238,7 @@ function listOtherUsers({ deps, subject: { stack } }: CaptureInput, path: string
   if (isAtOrBelow(path, getProjectPath(stack))) return [];
   return deps.store
     .allApplied()
+    .filter((other) => getNodeName(other.stack) === getNodeName(stack.name))
     .filter(
       (other) => other.stack !== stack.name && other.desired.overlay?.paths.some((used) => isAtOrBelow(used, path)),
     )

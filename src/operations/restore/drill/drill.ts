@@ -1,13 +1,16 @@
 // Tests the newest backups of a stack and its providers: restores them in isolation, runs the `test` hooks and cleans
 // up.
+
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
 import { acquireLeases, type HeldLeases } from '../../../state/leases.ts';
 import type { ActiveDrillRecord, LastDrill } from '../../../state/records/drill.ts';
+import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import type { State } from '../../../state/state.ts';
 import { deleteSyntheticCommits } from '../../../state/synthetic-commits.ts';
 import { DRILL_RESTORE_PREFIX } from '../../../state/unfinished-restores.ts';
@@ -27,10 +30,15 @@ import { planRestore } from '../plan/plan-restore.ts';
 import { restore } from '../restore.ts';
 import { createDrillVault } from './drill-vault.ts';
 
-/** All drills share one lease, so only one runs at a time. */
-const DRILL_LEASE = '@drill';
+/** The drills of a node share one lease, so only one runs at a time, and none waits for another node. */
+const toDrillLease = (node: string): string => formatStackId('@drill', node);
 const SUFFIX = '-drill';
-export const toDrillName = (stack: string): string => `${stack.slice(0, 63 - SUFFIX.length)}${SUFFIX}`;
+/** A provider's copy runs on the node of the drilled stack, because a drill's networks do not leave their engine. */
+const toDrillName = (stack: string, node: string): string =>
+  formatStackId(`${getProjectName(stack).slice(0, 63 - SUFFIX.length)}${SUFFIX}`, node);
+
+const listActiveDrills = (state: State, node: string): readonly ActiveDrillRecord[] =>
+  state.archive.activeDrills.list().filter(({ stack }) => getNodeName(stack) === node);
 
 export interface DrillOptions {
   readonly signal: AbortSignal;
@@ -48,55 +56,62 @@ export async function drill(parent: OperationContext, stack: string, options: Dr
   const { deps } = ctx;
   const { store, clock, redact } = deps;
   requireArchiveTools(deps);
-  return withLeases(deps, [DRILL_LEASE], { signal: options.signal, exclusive: true }, async (signal) => {
-    await cleanUpDrills(ctx, signal);
-    const run: RunRecord = {
-      id: clock.id(),
-      stack,
-      operation: 'drill',
-      trigger: options.trigger ?? 'cli',
-      revision: store.applied(stack)?.revision ?? '',
-      digest: '',
-      startedAtMs: clock.nowMs(),
-      endedAtMs: 0,
-      outcome: 'running',
-      message: '',
-      changes: [],
-    };
-    const hooks: HookRecord[] = [];
-    const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
-      store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message });
-    store.putRun(run);
-    let archive = '';
-    try {
-      const members = await listDrillMembers(deps, stack, (id) => (archive = id));
-      const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, members, hooks);
-      const uncovered = members.find((member) => member.stack === stack)?.uncovered ?? [];
-      const result: Pick<LastDrill, 'outcome' | 'message'> =
-        uncovered.length === 0
-          ? { outcome: 'verified', message: summary }
-          : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
-      return recordResult(deps, run, { archive, code: '', ...result }, finishRun);
-    } catch (error) {
-      const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-      if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
-        runUnfenced(() => finishRun('cancelled', redact(fault.message)));
-      else
-        recordResult(
-          deps,
-          run,
-          { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) },
-          finishRun,
+  return withLeases(
+    deps,
+    [toDrillLease(ctx.node.name)],
+    { signal: options.signal, exclusive: true },
+    async (signal) => {
+      await cleanUpDrills(ctx, signal);
+      const run: RunRecord = {
+        id: clock.id(),
+        stack,
+        operation: 'drill',
+        trigger: options.trigger ?? 'cli',
+        revision: store.applied(stack)?.revision ?? '',
+        digest: '',
+        startedAtMs: clock.nowMs(),
+        endedAtMs: 0,
+        outcome: 'running',
+        message: '',
+        changes: [],
+      };
+      const hooks: HookRecord[] = [];
+      const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
+        store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message });
+      store.putRun(run);
+      let archive = '';
+      try {
+        const members = await listDrillMembers(deps, stack, (id) => (archive = id));
+        const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, members, hooks);
+        const uncovered = members.find((member) => member.stack === stack)?.uncovered ?? [];
+        const result: Pick<LastDrill, 'outcome' | 'message'> =
+          uncovered.length === 0
+            ? { outcome: 'verified', message: summary }
+            : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
+        return recordResult(deps, run, { archive, code: '', ...result }, finishRun);
+      } catch (error) {
+        const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+        if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
+          runUnfenced(() => finishRun('cancelled', redact(fault.message)));
+        else
+          recordResult(
+            deps,
+            run,
+            { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) },
+            finishRun,
+          );
+        throw fault;
+      } finally {
+        // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
+        // retry.
+        await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
+          options.note?.(
+            `drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`,
+          ),
         );
-      throw fault;
-    } finally {
-      // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
-      // retry.
-      await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
-        options.note?.(`drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
-      );
-    }
-  });
+      }
+    },
+  );
 }
 
 const DRILL_EVENTS = {
@@ -145,7 +160,8 @@ async function restoreAndTest(
 ): Promise<string> {
   const { deps } = ctx;
   const { store, state, clock } = deps;
-  const members = order.map((member) => ({ ...member, scratch: toDrillName(member.stack) }));
+  const toScratch = (name: string): string => toDrillName(name, ctx.node.name);
+  const members = order.map((member) => ({ ...member, scratch: toScratch(member.stack) }));
   await assertNamesFree(ctx, members);
   const names = members.flatMap(({ scratch }) => [toFirstBootName(scratch), scratch]);
   const record: ActiveDrillRecord = {
@@ -169,8 +185,8 @@ async function restoreAndTest(
         target: scratch,
         archive,
         safety: 'none',
-        integrate: Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toDrillName(name)])),
-        enclosed: Object.values(providers).map(toDrillName),
+        integrate: Object.fromEntries(Object.entries(providers).map(([plug, name]) => [plug, toScratch(name)])),
+        enclosed: Object.values(providers).map(toScratch).map(getProjectName),
       },
       signal,
     );
@@ -183,7 +199,7 @@ async function restoreAndTest(
       backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });
   }
-  const scratch = toDrillName(stack);
+  const scratch = toScratch(stack);
   const applied = store.applied(scratch);
   if (!applied) throw new Error(`restored stack ${scratch} has no applied state`);
   note('running the test hooks');
@@ -282,32 +298,34 @@ function createIsolatedContext({ deps }: OperationContext): OperationContext {
  */
 export function abandonInterruptedDrills(deps: Dependencies): void {
   const { state } = deps;
-  const held = state.archive.activeDrills.list().length === 0 ? null : tryAcquireLease(deps);
-  if (held === null) return;
-  try {
-    runUnderLeases(held.leases, () => {
-      for (const { names } of state.archive.activeDrills.list())
-        for (const name of names) state.clearStack(name, 'reset');
-    });
-  } finally {
-    held.release();
+  for (const node of new Set(state.archive.activeDrills.list().map(({ stack }) => getNodeName(stack)))) {
+    const held = tryAcquireLease(deps, node);
+    if (held === null) continue;
+    try {
+      runUnderLeases(held.leases, () => {
+        for (const { names } of listActiveDrills(state, node))
+          for (const name of names) state.clearStack(name, 'reset');
+      });
+    } finally {
+      held.release();
+    }
   }
 }
 
-function tryAcquireLease(deps: Dependencies): HeldLeases | null {
+function tryAcquireLease(deps: Dependencies, node: string): HeldLeases | null {
   try {
-    return acquireLeases(deps, [DRILL_LEASE], { exclusive: true });
+    return acquireLeases(deps, [toDrillLease(node)], { exclusive: true });
   } catch (error) {
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     throw error;
   }
 }
 
-/** Cleans up after interrupted drills and returns their stacks. It does nothing while a drill is running. */
+/** Cleans up after the interrupted drills on the context's node, unless one is running there. Returns their stacks. */
 export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  if (ctx.deps.state.archive.activeDrills.list().length === 0) return [];
+  if (listActiveDrills(ctx.deps.state, ctx.node.name).length === 0) return [];
   try {
-    return await withLeases(ctx.deps, [DRILL_LEASE], { signal, exclusive: true }, (signal) =>
+    return await withLeases(ctx.deps, [toDrillLease(ctx.node.name)], { signal, exclusive: true }, (signal) =>
       cleanUpDrills(ctx, signal),
     );
   } catch (error) {
@@ -320,14 +338,14 @@ export async function cleanUpInterruptedDrills(ctx: OperationContext, signal: Ab
 async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
   const { state } = ctx.deps;
   const cleaned: string[] = [];
-  for (const record of state.archive.activeDrills.list()) {
+  for (const record of listActiveDrills(state, ctx.node.name)) {
     // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
     // volumes of another project.
     const names = [...record.names].reverse();
     for (const name of names) {
       const runtime = ctx.runtimeFor(name);
       state.clearStack(name, 'reset');
-      await runtime.remove({ project: name }, signal);
+      await runtime.remove({ project: getProjectName(name) }, signal);
     }
     for (const name of names) await removeScratchStack(ctx, name, signal);
     deleteRestoreRecords(state, record);
@@ -343,9 +361,9 @@ async function removeScratchStack(ctx: OperationContext, name: string, signal: A
   const { payloads } = requireArchiveTools(deps);
   const { volumes } = (await ctx.observer.observe('known')).observed;
   for (const volume of volumes)
-    if (volume.project === name) {
+    if (volume.project === getProjectName(name)) {
       await payloads.removeVolume(volume.name, signal);
-      state.volume.owners.delete(volume.name);
+      state.volume.owners.delete(toVolumeKey(name, volume.name));
     }
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   deleteSyntheticCommits(state, name, new Set());

@@ -41,7 +41,7 @@ export async function describeRestorePlan(
         : 'the live data has no backup yet',
     );
     const keptUntil = formatUtcMinute(clock.nowMs() + 7 * 24 * 60 * 60_000);
-    for (const discard of await measureDiscards(ctx.deps, target, plan.replaced, manifest.madeAtMs, signal))
+    for (const discard of await measureDiscards(ctx, target, plan.replaced, manifest.madeAtMs, signal))
       lines.push(`${formatDiscard(discard)}; the old copy is kept until ${keptUntil}`);
     for (const volume of current.desired.volumes)
       if (!volume.external && !Object.hasOwn(plan.generation.volumes, volume.key))

@@ -5,6 +5,7 @@ import type { Discard, ReplacedData } from '../../../core/request/discard.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { NO_GENERATION } from '../../../state/data-generations.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isPathPayload, locateLivePath, toTreePath } from './archived-paths.ts';
 
@@ -86,12 +87,13 @@ export async function listReplacedByPlan(
 }
 
 export async function measureDiscards(
-  { payloads }: Dependencies,
+  ctx: OperationContext,
   stack: string,
   replaced: readonly ReplacedData[],
   sinceMs: number | null,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
+  const { payloads } = ctx.forStack(stack).deps;
   const discards: Discard[] = [];
   for (const { kind, name } of replaced) {
     // A volume that cannot be measured is still listed, without a size.

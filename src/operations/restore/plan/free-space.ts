@@ -1,8 +1,10 @@
 // Checks that the disks visible to this process have enough free space for a restore. It reserves nothing.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isForRestic, isIncludedInBackup } from '../../../core/spec/backup-selection.ts';
 import { mergeBackupSettings } from '../../../core/spec/kinds/backup.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { Disk } from '../../../ports/payloads.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadBackupSpec } from '../../hooks/backup-spec.ts';
@@ -31,6 +33,17 @@ interface SpaceRequirement {
  * ARCHIVE_NO_SPACE.
  */
 export async function checkRestoreSpace(
+  ctx: OperationContext,
+  restores: readonly PendingRestore[],
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const warnings: string[] = [];
+  for (const [node, onNode] of Map.groupBy(restores, ({ target }) => getNodeName(target)))
+    warnings.push(...(await checkNodeSpace(ctx.forNode(node), onNode, signal)));
+  return warnings;
+}
+
+async function checkNodeSpace(
   ctx: OperationContext,
   restores: readonly PendingRestore[],
   signal: AbortSignal,

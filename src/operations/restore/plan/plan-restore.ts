@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
@@ -40,7 +41,7 @@ export const computeRestoreDigest = ({ lines: _lines, ...content }: RestorePlan)
  * damaged or untrusted archive, or the Fault of another failed check.
  */
 export async function planRestore(
-  ctx: OperationContext,
+  parent: OperationContext,
   request: RestoreRequest,
   signal: AbortSignal,
   /** Maps the providers that are restored first to their synthetic commits, which the context's source must serve. */
@@ -48,10 +49,11 @@ export async function planRestore(
   /** The stacks that stay stopped while the target exists. Their ports count as free. */
   stopped: readonly Applied[] = [],
 ): Promise<RestorePlanResult> {
+  const target = request.target ?? request.stack;
+  const ctx = parent.forStack(target);
   const { deps } = ctx;
   const { archives } = requireArchiveTools(deps);
   const { store, state } = deps;
-  const target = request.target ?? request.stack;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
   if (manifest.stack !== request.stack)
     throw new Fault('USAGE', `archive ${id.slice(0, 12)} belongs to stack ${manifest.stack}, not ${request.stack}`);
@@ -122,8 +124,12 @@ export async function planRestore(
   for (const { item, state } of describeSecretCopies(writes)) lines.push(`${item} ${state}`);
   const planCtx = new OperationContext(planDeps);
   const archivedImages = await loadArchivedImages(planCtx, synthetic, commit);
-  const evaluated = await evaluateWithImages(planCtx, target, commit, archivedImages, stopped);
-  const quiesced = listQuiescedStacks(ctx).flatMap((name) => store.applied(name) ?? []);
+  const isOnTargetNode = (stack: string): boolean => getNodeName(stack) === ctx.node.name;
+  const stoppedHere = stopped.filter(({ stack }) => isOnTargetNode(stack));
+  const evaluated = await evaluateWithImages(planCtx, target, commit, archivedImages, stoppedHere);
+  const quiesced = listQuiescedStacks(ctx)
+    .filter(isOnTargetNode)
+    .flatMap((name) => store.applied(name) ?? []);
   const conflict = findQuiescedPortConflict(
     evaluated,
     quiesced.map((state) => ({ name: state.stack, resolved: state })),
@@ -153,7 +159,7 @@ export async function planRestore(
         !isTmpfsVolume(volume),
     )
     .map(({ name }) => name);
-  for (const other of others) {
+  for (const other of others.filter(isOnTargetNode)) {
     const why = stopped.some(({ stack }) => stack === other)
       ? null
       : await findSharedDataConflict(ctx, other, evaluated.resolved, signal, devices, listSharedData(manifest));
@@ -164,7 +170,7 @@ export async function planRestore(
     !applied &&
     !evaluated.attempt &&
     request.safety !== 'none' &&
-    listProjectContainers(evaluated.index, target).length > 0
+    listProjectContainers(evaluated.index, getProjectName(target)).length > 0
   )
     return {
       kind: 'wait',

@@ -1,8 +1,10 @@
 // Plans where each payload is staged, and matches the payloads with what the restored revision mounts.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type PrivateData, toAnonymousKey } from '../../../core/render/private-data.ts';
 import type { Generation } from '../../../core/render/variant.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import {
   findNewestGeneration,
   generationFolder,
@@ -23,7 +25,7 @@ import {
   withInnerMounts,
 } from './archived-paths.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from './discards.ts';
-import { findAnonymousVolume } from './private-data.ts';
+import { findAnonymousVolume, keepsVolumeName } from './private-data.ts';
 
 export interface Staging {
   readonly volumes: readonly StagedVolume[];
@@ -50,7 +52,7 @@ export async function allocateStaging(
   const number = await findUnusedGeneration(ctx, target, keys, paths.map(toTreePath), signal);
   const volumes = archived.map((volume): StagedVolume => {
     const { key, payload, external } = volume;
-    const isOriginal = target === manifest.stack;
+    const isOriginal = keepsVolumeName(manifest.stack, target, volume);
     const isUndeclared = manifest.payloads.some((p) => p.kind === 'volume' && p.name === payload && p.undeclared);
     return {
       key,
@@ -61,7 +63,9 @@ export async function allocateStaging(
       labels: Object.fromEntries(
         Object.entries(volume.labels).filter(([name]) => !/^(com\.docker\.compose|dev\.windlass)\./.test(name)),
       ),
-      ...(isUndeclared || (external && isOriginal) ? { live: isOriginal ? volume.name : `${target}_${key}` } : {}),
+      ...(isUndeclared || (external && isOriginal)
+        ? { live: isOriginal ? volume.name : `${getProjectName(target)}_${key}` }
+        : {}),
     };
   });
   for (const { name: payload, mount } of anonymous) {

@@ -1,17 +1,24 @@
 // Decides which archived data gets a place of its own instead of the one that the Compose file names.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type AnonymousMount, type PrivateData, toAnonymousName } from '../../../core/render/private-data.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { isStoredOutsideDocker } from './discards.ts';
 
-/** The host paths and external volumes of an archive. Only a restore under the stack's own name may write to them. */
+/** The host paths and external volumes of an archive. Only a restore under the stack's project name may write to them. */
 export function listSharedData({ payloads, volumes }: Manifest): Required<Pick<PrivateData, 'volumes' | 'paths'>> {
   return {
     volumes: volumes.filter(({ external, payload }) => external && payload !== null).map(({ key }) => key),
     paths: payloads.filter(({ kind }) => kind === 'host').map(({ name }) => name),
   };
 }
+
+/** A name is free on another node, but a share that the volume points to would still hold the original's data. */
+export const keepsVolumeName = (stack: string, target: string, volume: Manifest['volumes'][number]): boolean =>
+  target === stack || (getProjectName(target) === getProjectName(stack) && !isStoredOutsideDocker(volume));
 
 /** Returns undefined if the stack needs no private data, so that the plans of older archives keep their digests. */
 export async function planPrivateData(
@@ -22,7 +29,13 @@ export async function planPrivateData(
   signal: AbortSignal,
 ): Promise<PrivateData | undefined> {
   const { payloads } = requireArchiveTools(ctx.deps);
-  const shared = target === manifest.stack ? { volumes: [], paths: [] } : listSharedData(manifest);
+  const all = listSharedData(manifest);
+  const shared = {
+    volumes: manifest.volumes.flatMap((volume) =>
+      all.volumes.includes(volume.key) && !keepsVolumeName(manifest.stack, target, volume) ? volume.key : [],
+    ),
+    paths: getProjectName(target) === getProjectName(manifest.stack) ? [] : all.paths,
+  };
   const volumes = [...(manifest.privateVolumes ?? []), ...shared.volumes];
   const paths = [...(manifest.privatePaths ?? []), ...shared.paths];
   const anonymous: (AnonymousMount & { name: string })[] = [];
@@ -39,10 +52,10 @@ export async function planPrivateData(
 /** Returns the name of the anonymous volume that the service's first container mounts there, or null. */
 export async function findAnonymousVolume(
   ctx: OperationContext,
-  project: string,
+  stack: string,
   { service, target }: AnonymousMount,
 ): Promise<string | null> {
-  const mounts = (await observeProjectContainers(ctx, project))
+  const mounts = (await observeProjectContainers(ctx, getProjectName(stack)))
     .filter((container) => container.service === service)
     .sort((a, b) => a.number - b.number)
     .flatMap((container) => container.mounts);

@@ -5,6 +5,7 @@ import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts
 import type { PrivateData } from '../../../core/render/private-data.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { ContainerState } from '../../../core/state/observed.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { OperationContext } from '../../context.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
@@ -34,7 +35,7 @@ export async function findSharedDataConflict(
   });
   writable.push(...devices);
   if (writable.length === 0) return null;
-  for (const { name, state, mounts } of await observeProjectContainers(ctx, live)) {
+  for (const { name, state, mounts } of await observeProjectContainers(ctx, getProjectName(live))) {
     const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
     if (shared !== undefined && isActive(state))
       return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;

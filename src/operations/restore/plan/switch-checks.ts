@@ -1,6 +1,8 @@
 // Checks and describes the switch of a planned restore: who is stopped for it, and what free space a copy needs.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import { describeLocation } from '../../../ports/data-mover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
@@ -31,7 +33,7 @@ export async function checkSwitch(
     ...planned.lines,
     ...(await checkCopies(ctx, plan, manifest, planned, signal)),
     ...users
-      .filter((user) => user.project !== plan.target && isActive(user))
+      .filter((user) => user.project !== getProjectName(plan.target) && isActive(user))
       .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
   ];
   return { kind: 'ready', lines };
@@ -63,7 +65,7 @@ async function findStrandedUser(ctx: OperationContext, plan: RestorePlan, planne
     const next = switched?.create?.name ?? staged.name;
     const user = containers.find(
       (container) =>
-        container.project !== plan.target &&
+        container.project !== getProjectName(plan.target) &&
         isActive(container) &&
         container.mounts.some((mount) => mount.name === name),
     );

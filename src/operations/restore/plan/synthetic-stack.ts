@@ -7,6 +7,7 @@ import { Fault } from '../../../core/fault.ts';
 import { isHostPort } from '../../../core/render/variant.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument, stringifyDocument } from '../../../core/spec/yaml.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
 import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../../state/records/synthetic-commit.ts';
@@ -72,7 +73,7 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
       );
   const folder = isApp ? '' : findProjectFolder(manifest, declared, stackFiles);
   const document = buildStackDocument(input, { declared, isApp, integrate, isMissing });
-  const docPath = isApp ? `stacks/${target}.yaml` : join(folder, 'stack.yaml');
+  const docPath = isApp ? `stacks/${getProjectName(target)}.yaml` : join(folder, 'stack.yaml');
 
   const byPath = new Map<string, SyntheticFile>();
   const folders = new Set<string>(isApp ? [] : [folder]);
@@ -216,6 +217,8 @@ function buildStackDocument(
   // The synthetic commit does not hold the stacks that `dependsOn` names.
   delete spec['dependsOn'];
   delete spec[FOLDER_KEY];
+  // A restore brings back one copy of a stack that runs on several nodes.
+  delete spec['nodes'];
   const vars: Doc =
     isMissing('vars') && declared
       ? { ...declared.vars }
@@ -235,10 +238,10 @@ function buildStackDocument(
     ...spec,
     apiVersion: 'windlass/v1',
     kind: 'Stack',
-    name: target,
+    name: getProjectName(target),
     ...(isApp ? { app: manifest.app?.name ?? (declared?.layout.kind === 'app' ? declared.layout.app.name : '') } : {}),
     ...(group ? { group } : {}),
-    node: manifest.node || 'local',
+    node: getNodeName(target),
     runtime: manifest.runtime,
     vars: { ...vars, ...overrides.vars },
     integrate: facts.integrate,

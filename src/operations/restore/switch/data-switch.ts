@@ -1,11 +1,14 @@
 // Puts the staged data under its declared names while no container uses it, or puts the previous data back.
+
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { Written } from '../../../ports/files.ts';
 import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../state/records/data-switch.ts';
+import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
@@ -116,14 +119,14 @@ async function createVolumes(journal: RestoreJournal, signal: AbortSignal): Prom
   const isMissing = async (name: string): Promise<boolean> => (await payloads.inspectVolume(name, signal)) === null;
   for (const { live, create } of targets)
     if (live.kind === 'volume' && created.includes(live.name) && (await isMissing(live.name))) {
-      deps.state.volume.owners.delete(live.name);
+      deps.state.volume.owners.delete(toVolumeKey(journal.plan.target, live.name));
       await payloads.createVolume(create ?? live, signal);
     }
   for (const { to, role, state, target } of moves)
     if (role === 'retain' && state === 'pending' && to.kind === 'volume' && (await isMissing(to.name))) {
       // Compose's own volume label would make it mistake this volume for the declared one.
       const key = targets[target]?.create?.labels?.['com.docker.compose.volume'] ?? '';
-      const labels = { 'com.docker.compose.project': journal.plan.target, [LABELS.retained]: key };
+      const labels = { 'com.docker.compose.project': getProjectName(journal.plan.target), [LABELS.retained]: key };
       await payloads.createVolume({ ...to, labels }, signal);
     }
 }
@@ -169,7 +172,8 @@ async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Prom
   for (const { project } of getSwitch(journal).users) projects.add(project);
   const dependents = ctx.deps.store
     .allApplied()
-    .filter(({ stack, desired }) => stack !== plan.target && (projects.has(stack) || declaresData(reach, desired)))
+    .filter(({ stack }) => stack !== plan.target && getNodeName(stack) === ctx.node.name)
+    .filter(({ project, desired }) => projects.has(project) || declaresData(reach, desired))
     .map(({ stack }) => stack);
   const locations = getSwitch(journal).targets.map(({ live }) => getLocationName(live));
   await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
@@ -177,7 +181,8 @@ async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Prom
     const users = await listDataUsers(ctx, reach);
     const known = getSwitch(journal).users;
     // A rollback must not start the containers of the restored version on the previous data.
-    const isRestoredVersion = ({ project }: DataUser): boolean => record.phase === 'back' && project === plan.target;
+    const isRestoredVersion = ({ project }: DataUser): boolean =>
+      record.phase === 'back' && project === getProjectName(plan.target);
     const added = users
       .filter((user) => !isHelper(user) && !known.some(({ id }) => id === user.id))
       .map(toDataUser)
@@ -202,7 +207,12 @@ async function removeOwnUsers(journal: RestoreJournal, signal: AbortSignal): Pro
   const hasAnonymousVolume = ({ mounts }: ObservedContainer): boolean =>
     mounts.some(({ name }) => /^[0-9a-f]{64}$/.test(name));
   for (const user of await listUsers(journal, signal))
-    if (user.project === journal.plan.target && user.configHash !== '' && !user.oneOff && !hasAnonymousVolume(user))
+    if (
+      user.project === getProjectName(journal.plan.target) &&
+      user.configHash !== '' &&
+      !user.oneOff &&
+      !hasAnonymousVolume(user)
+    )
       await journal.ctx.deps.engine.remove(user.id, signal);
 }
 
@@ -213,20 +223,20 @@ function limitLock({ ctx, record }: RestoreJournal, staysLocked: (stack: string)
   if (lock) switchLocks.put(record.id, { ...lock, dependents: lock.dependents.filter(staysLocked), locations: [] });
 }
 
-/** Brings back the stopped containers of the selected projects. Call it only while the data is complete. */
+/** Brings back the stopped containers of the selected stacks. Call it only while the data is complete. */
 export async function releaseUsers(
   journal: RestoreJournal,
   signal: AbortSignal,
-  isSelected: (project: string) => boolean = () => true,
+  isSelected: (stack: string) => boolean = () => true,
 ): Promise<void> {
   const { ctx, record } = journal;
   if (!record.switch) return;
-  const users = record.switch.users.filter(({ project }) => isSelected(project));
+  const users = record.switch.users.filter(({ project }) => isSelected(formatStackId(project, ctx.node.name)));
   const failures = await bringBackUsers(ctx, users, signal);
   for (const { name, project, state } of users) {
     const failure = failures.get(name);
     if (failure !== undefined) journal.report(`container ${name}`, `did not come back: ${ctx.deps.redact(failure)}`);
-    else if (project !== journal.plan.target && state !== 'stopped')
+    else if (project !== getProjectName(journal.plan.target) && state !== 'stopped')
       journal.report(`container ${name}`, 'stopped for the switch and started again');
   }
   if (users.length > 0) saveSwitch(journal, { users: record.switch.users.filter((user) => !users.includes(user)) });
@@ -243,7 +253,7 @@ export async function releaseProviders(journal: RestoreJournal, commit: string, 
     const stack = snapshot?.fleet.stacks.get(plan.target);
     return stack ? [...Object.values(stack.integrate), ...stack.dependsOn] : [];
   });
-  await releaseUsers(journal, signal, (project) => providers.includes(project));
+  await releaseUsers(journal, signal, (stack) => providers.includes(stack));
 }
 
 /** Drops the stack's own services from the journal once a deploy has set their state and restart policy. */
@@ -253,7 +263,7 @@ export async function dropDeployedUsers(journal: RestoreJournal): Promise<void> 
   const { containers } = (await ctx.observer.observe('known')).observed;
   const services = ctx.deps.store.applied(plan.target)?.desired.services.map(({ name }) => name) ?? [];
   const isDeployed = ({ id, project }: DataUser): boolean =>
-    project === plan.target &&
+    project === getProjectName(plan.target) &&
     containers.some((container) => container.id === id && !container.oneOff && services.includes(container.service));
   saveSwitch(journal, { users: record.switch.users.filter((user) => !isDeployed(user)) });
 }
@@ -294,6 +304,6 @@ export async function removeSwitchLeftovers(journal: RestoreJournal, signal: Abo
       : payloads.removePath(retained, signal));
   for (const name of created) {
     await payloads.removeVolume(name, signal);
-    deps.state.volume.owners.delete(name);
+    deps.state.volume.owners.delete(toVolumeKey(journal.plan.target, name));
   }
 }

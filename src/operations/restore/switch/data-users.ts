@@ -1,9 +1,11 @@
 // Finds, stops and brings back the containers that use the data of a switch, whichever project they belong to.
+
 import { Fault } from '../../../core/fault.ts';
 import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { formatStackId } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
@@ -119,14 +121,15 @@ export async function stopUsers(
   const active = users.filter(isActive).toReversed();
   const stopped = new Set<string>();
   for (const { id, project, oneOff } of active) {
-    if (!oneOff && !stopped.has(id) && store.applied(project)) {
+    const stack = formatStackId(project, ctx.node.name);
+    if (!oneOff && !stopped.has(id) && store.applied(stack)) {
       // A deployed stack stops in dependency order, with its `pre_stop` hooks.
       const own = active.filter((user) => user.project === project && !user.oneOff);
-      const planned = await planQuiesce(ctx, project, new Map(own.map(({ service }) => [service, 'stop'])));
+      const planned = await planQuiesce(ctx, stack, new Map(own.map(({ service }) => [service, 'stop'])));
       const stops = planned.flatMap(({ id }) =>
         own.some((user) => user.id === id) ? [{ id, how: 'stop' as const }] : [],
       );
-      await stopContainers(ctx, project, stops, { signal });
+      await stopContainers(ctx, stack, stops, { signal });
       for (const stop of stops) stopped.add(stop.id);
     }
     if (!stopped.has(id)) await engine.stop(id, signal);
@@ -160,9 +163,10 @@ export async function bringBackUsers(
     if (user.restart !== 'no') await attempt([user], () => engine.setRestartPolicy(user.id, user.restart, signal));
   const due = existing.filter(({ state, container }) => state !== 'stopped' && !isActive(container));
   // The services of a deployed stack start together, in health order and with their hooks.
-  const groups = Map.groupBy(due, (user) =>
-    !user.container.oneOff && store.applied(user.project) ? user.project : user,
-  );
+  const groups = Map.groupBy(due, (user) => {
+    const stack = formatStackId(user.project, ctx.node.name);
+    return !user.container.oneOff && store.applied(stack) ? stack : user;
+  });
   for (const [key, group] of groups) {
     const stopped = group.map(({ id }) => ({ id, how: 'stop' as const }));
     await attempt(group, () =>

@@ -1,7 +1,9 @@
 // Keeps other stacks from starting containers on data that a restore is switching.
+
 import { Fault } from '../../../core/fault.ts';
 import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { isLeaseLost, listCurrentLeases } from '../../../state/lease-scope.ts';
 import type { SwitchLock } from '../../../state/records/data-switch.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -31,7 +33,8 @@ export async function putSwitchLock(deps: Dependencies, lock: SwitchLock, signal
 
 /** Throws LOCK_HELD if the stack mounts partial data. This also covers a stack that only now begins to mount it. */
 export function assertDataNotSwitching({ state }: Pick<Dependencies, 'state'>, { stack, services }: Desired): void {
-  for (const { restore, locations } of state.request.switchLocks.list()) {
+  for (const { restore, locations, stack: restored } of state.request.switchLocks.list()) {
+    if (getNodeName(restored) !== getNodeName(stack)) continue;
     const location = locations.find((name) =>
       services.some(
         (service) =>

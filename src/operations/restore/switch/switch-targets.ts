@@ -1,10 +1,12 @@
 // Decides where each staged volume and folder goes: under its declared name, unless that would harm other data.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
 import { describeDeclaredVolume, type Generation } from '../../../core/render/variant.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
@@ -90,7 +92,7 @@ export async function listSwitchTargets(
     }
     const desired = resolved.desired.volumes.find(({ key }) => key === volume.key);
     if (!desired) throw new Error(`volume ${volume.key} is in the plan but not in the stack`);
-    const create = defineVolume(plan.target, desired, definitions[volume.key] ?? {});
+    const create = defineVolume(getProjectName(plan.target), desired, definitions[volume.key] ?? {});
     const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
     if (obstacle === null) {
       targets.push(toVolumeTarget(volume, create));
@@ -178,6 +180,7 @@ async function findVolumeObstacle(
 ): Promise<string | null> {
   const { payloads } = requireArchiveTools(deps);
   const { key, name } = desired;
+  const node = getNodeName(target);
   const current = deps.store
     .applied(target)
     ?.desired.volumes.find((volume) => volume.name === name && !volume.external);
@@ -190,20 +193,21 @@ async function findVolumeObstacle(
   if (!current) {
     const declaring = deps.store
       .allApplied()
+      .filter((other) => getNodeName(other.stack) === node)
       .find((other) => other.desired.volumes.some((used) => used.name === name && !used.external));
     const { containers } = (await observer.observe('known')).observed;
     // A stack may keep using the volume that it created under a former name.
     const isClaimed = target !== stack || containers.some((container) => container.project === creator);
     const owner =
       declaring?.stack ??
-      (isClaimed ? creator : undefined) ??
-      (target !== stack && archived?.name === name ? stack : target);
+      (isClaimed && creator !== undefined ? formatStackId(creator, node) : undefined) ??
+      (getNodeName(stack) === node && archived?.name === name ? stack : target);
     if (owner !== target) return `that name belongs to ${owner}`;
     if (isOutside && (target !== stack || !archived || !isStoredOutsideDocker(archived)))
       return 'its driver options point to the data of the original stack';
   }
   const hash = existing?.labels['com.docker.compose.config-hash'] ?? '';
-  if (creator === target && hash !== '' && !matchesResourceHash(desired, hash))
+  if (creator === getProjectName(target) && hash !== '' && !matchesResourceHash(desired, hash))
     return 'it exists with another configuration';
   const method = await payloads.findMoveMethod({ kind: 'volume', name }, signal, { isMountedOnDemand: isOutside });
   return typeof method === 'string' ? null : `replacing its contents needs a helper container, and ${method.obstacle}`;

@@ -1,13 +1,15 @@
 // Places the restored volumes that the Compose file does not declare as its own: external and anonymous ones, and those
 // that a failed deploy added.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import type { RestorePlan, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { isStoredOutsideDocker } from '../plan/discards.ts';
-import { findAnonymousVolume } from '../plan/private-data.ts';
+import { findAnonymousVolume, keepsVolumeName } from '../plan/private-data.ts';
 
 /**
  * Returns the definition of the volume to switch, the reason why the data stays where it was staged, or neither if it
@@ -24,7 +26,7 @@ export async function placeUndeclaredVolume(
   const { payloads } = requireArchiveTools(ctx.deps);
   if (anonymous && (await findAnonymousVolume(ctx, target, anonymous)) !== name)
     throw new Fault('PLAN_STALE', `service ${anonymous.service} no longer mounts the anonymous volume ${name}`);
-  const original = target === stack ? manifest.volumes.find((volume) => volume.key === key) : undefined;
+  const original = manifest.volumes.find((volume) => volume.key === key && keepsVolumeName(stack, target, volume));
   const create: NewVolume = {
     kind: 'volume',
     name,
@@ -32,11 +34,11 @@ export async function placeUndeclaredVolume(
     driverOpts: original?.driverOpts ?? driverOpts,
     labels: original
       ? Object.fromEntries(Object.entries(original.labels).filter(([label]) => !label.startsWith('dev.windlass.')))
-      : { ...labels, 'com.docker.compose.project': target, 'com.docker.compose.volume': key },
+      : { ...labels, 'com.docker.compose.project': getProjectName(target), 'com.docker.compose.volume': key },
   };
   const isMounted = anonymous !== undefined || original?.external === true;
   const existing = await payloads.inspectVolume(name, signal);
-  if (!isMounted && existing && existing.labels['com.docker.compose.project'] !== target)
+  if (!isMounted && existing && existing.labels['com.docker.compose.project'] !== getProjectName(target))
     return { obstacle: `that name does not belong to ${target}` };
   const isMountedOnDemand = original !== undefined && isStoredOutsideDocker(original);
   const method = await payloads.findMoveMethod({ kind: 'volume', name }, signal, { isMountedOnDemand });
