@@ -70,7 +70,7 @@ export interface SourceOptions extends RefHints {
 
 const MAX_TAG_DEPTH = 5;
 const MAX_CACHED_LISTINGS = 4;
-const PIN_NAME = /^(?!.*\.\.)(?!.*\.lock$)[A-Za-z0-9_][A-Za-z0-9._-]{0,199}(?<!\.)$/;
+const PIN_NAME = /^(?!.*\.\.)(?!.*\.lock$)[A-Za-z0-9_][A-Za-z0-9._@-]{0,199}(?<!\.)$/;
 
 /** Throws USAGE for an invalid URL or ref. The mirror is not opened until the first call. */
 export function openSource(options: SourceOptions): Source {

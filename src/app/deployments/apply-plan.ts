@@ -1,6 +1,7 @@
 // Executes a plan in this process.
 
 import { asFault, Fault } from '../../core/fault.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
@@ -81,7 +82,8 @@ export async function applyPlan(
       const conclusion = await concludeDeploy(ctx, planned, fault, view.snapshot);
       if (fault && conclusion.rollBack) toRollBack.set(planned, fault);
     }
-    for (const [planned, fault] of toRollBack) await rollBack(ctx, planned, fault, view, note, options);
+    for (const [planned, fault] of toRollBack)
+      await rollBack(ctx.forStack(planned.name), planned, fault, view, note, options);
   }
   await recoverStacks((outcome?.notStarted ?? []).filter((name) => view.interrupted.has(name)));
   if (outcome) await updateWaitingStatuses(ctx, view, outcome, failures);
@@ -110,8 +112,12 @@ export async function applyPlan(
     await followUp(ctx, view, isSkipped, failures, options);
   }
   if (outcome && !options.stop?.aborted)
-    await removeUnusedBuiltImages(ctx, options.signal ?? new AbortController().signal, (stack, line) =>
-      note(`${stack}: ${line}`),
+    await Promise.all(
+      [...new Set(work.map(({ name }) => getNodeName(name)))].map((node) =>
+        removeUnusedBuiltImages(ctx.forNode(node), options.signal ?? new AbortController().signal, (stack, line) =>
+          note(`${stack}: ${line}`),
+        ),
+      ),
     );
   return { outcome, removed, kept, failures };
 }

@@ -39,9 +39,10 @@ export async function diffStack(
 /** Throws if the newest commit is rejected, because it then does not define the desired state. */
 export async function evaluateStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
   const snapshot = await fetchFleet(ctx);
+  const { revisions, observer } = ctx.forStack(name);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
   if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
-    return requireEvaluation(name, await ctx.revisions.evaluate([name], snapshot, await ctx.observer.observe([name])));
+    return requireEvaluation(name, await revisions.evaluate([name], snapshot, await observer.observe([name])));
   const { evaluations, rejection } = await createPlan(ctx, [name]);
   if (rejection) throw rejection;
   return requireEvaluation(name, evaluations);
@@ -49,7 +50,7 @@ export async function evaluateStack(ctx: OperationContext, name: string): Promis
 
 async function diffFiles(ctx: OperationContext, evaluated: EvaluatedStack): Promise<MountedFilesDiff> {
   const { diffMountedFiles } = await import('../../operations/mounted-files/diff-files.ts');
-  return diffMountedFiles(ctx, evaluated);
+  return diffMountedFiles(ctx.forStack(evaluated.name), evaluated);
 }
 
 export function requireEvaluation(name: string, [evaluation]: readonly StackEvaluation[]): StackEvaluation {

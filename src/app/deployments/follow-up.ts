@@ -29,9 +29,13 @@ export async function findFollowUpWork(
       !isSkipped(evaluation.name) &&
       !isLocked(ctx.deps, evaluation.name),
   );
-  if (candidates.length === 0) return [];
-  const index = await ctx.observer.observe(candidates.map(({ name }) => name));
-  const current = await Promise.all(candidates.map((planned) => ctx.evaluator.reevaluate(planned, index)));
+  // Concurrent observations of one node are merged.
+  const current = await Promise.all(
+    candidates.map(async (planned) => {
+      const { evaluator, observer } = ctx.forStack(planned.name);
+      return evaluator.reevaluate(planned, await observer.observe([planned.name]));
+    }),
+  );
   return current.filter(
     ({ diff, attempt }) =>
       !attempt && diff.situation === 'drift' && diff.changes.every(({ cause }) => CROSS_STACK_CAUSES.has(cause)),

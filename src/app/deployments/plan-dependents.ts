@@ -3,7 +3,7 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
 import { predictContainers, renewsNamespaces } from '../../core/plan/predict-containers.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import { filterByNode, listInventory } from '../../operations/lifecycle/inventory.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 
 /** `pruned` are project names. `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
@@ -47,7 +47,7 @@ function warnAboutSkippedDependents(
   work: readonly EvaluatedStack[],
 ): readonly StackEvaluation[] {
   if (work.length === 0) return evaluations;
-  const skipped = listInventory(ctx.deps)
+  const skipped = filterByNode(listInventory(ctx.deps), ctx.node.name)
     .filter(({ stack }) => !work.some(({ name }) => name === stack))
     .flatMap(({ stack, desired }) =>
       desired.services.flatMap(({ name, strangers = [] }) => strangers.map((joined) => ({ stack, name, joined }))),

@@ -1,7 +1,9 @@
 // Plans the deploy of the newest commit, without changing anything.
-import type { Fault } from '../../core/fault.ts';
+
+import { Fault } from '../../core/fault.ts';
 import { orderStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, deploy } from '../../operations/deploy/deploy.ts';
 import { planDeploy } from '../../operations/deploy/deploy-plan.ts';
@@ -9,10 +11,9 @@ import { type HookPreview, previewHooks } from '../../operations/hooks/due-phase
 import { previewUninstall } from '../../operations/hooks/load-revision.ts';
 import { describeUnfinishedWork } from '../../operations/hooks/unfinished-work.ts';
 import { listInventory, listUndeclared } from '../../operations/lifecycle/inventory.ts';
-import { type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
+import { narrowPrunePlan, type PrunePlan, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listInterruptedStacks } from '../../operations/lifecycle/resume-interrupted.ts';
 import { describeLostHooks } from '../../operations/lifecycle/uninstall.ts';
-import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
 import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
@@ -21,10 +22,11 @@ import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts'
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { isLocked } from '../../state/leases.ts';
+import { requireNode } from '../nodes/node-fault.ts';
 import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
-import { planDependents } from './plan-dependents.ts';
-import { findHolds, type SelectedWork, selectWork } from './select-work.ts';
+import { planNodes } from './plan-nodes.ts';
+import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
   readonly snapshot: FleetSnapshot;
@@ -35,6 +37,10 @@ export interface PlanView extends SelectedWork {
   readonly interrupted: ReadonlyMap<string, readonly string[]>;
   /** HISTORY_REWRITTEN or NOT_VERIFIED if the commit is rejected. Nothing may be applied then. */
   readonly rejection: Fault | null;
+  /** The error of each node that could not be observed. Its stacks are neither deployed nor pruned. */
+  readonly unreachable: ReadonlyMap<string, Fault>;
+  /** The declared and undeclared stacks on those nodes. */
+  readonly unknown: readonly string[];
   readonly layers: readonly (readonly string[])[];
   /** The hook phases that each stack's deploy or uninstall will run. */
   readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
@@ -49,15 +55,29 @@ export interface PlanView extends SelectedWork {
   readonly digest: string;
 }
 
-/**
- * `withoutData` also deploys new stacks whose approved restore is pending. With `prune: false`, undeclared stacks are
- * kept. `obeysWindows` leaves out the changes whose deploy window is closed. `followsLocalTags` treats a tag that
- * moved on the engine as an update.
- */
+export interface PlanOptions {
+  /** Also deploys new stacks whose approved restore is pending. */
+  readonly withoutData?: boolean;
+  /** If false, undeclared stacks are kept. */
+  readonly prune?: boolean;
+  /** Leaves out the changes whose deploy window is closed. */
+  readonly obeysWindows?: boolean;
+  /** Treats a tag that moved on the engine as an update. */
+  readonly followsLocalTags?: boolean;
+  /** Limits the plan to the stacks of one node. */
+  readonly node?: string | undefined;
+}
+
 export async function createPlan(
   ctx: OperationContext,
   stacks: readonly string[] = [],
-  { withoutData = false, prune = true, obeysWindows = MANUAL_POLICY.obeysWindows, followsLocalTags = true } = {},
+  {
+    withoutData = false,
+    prune = true,
+    obeysWindows = MANUAL_POLICY.obeysWindows,
+    followsLocalTags = true,
+    node,
+  }: PlanOptions = {},
 ): Promise<PlanView> {
   const snapshot = await fetchFleet(ctx);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
@@ -65,38 +85,25 @@ export async function createPlan(
   const rejection = await checkRevision(ctx, snapshot.revision.commit);
   for (const name of stacks)
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
-  const names = stacks.length > 0 ? stacks : declared;
-  // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
-  const index = await ctx.observer.observe(declared);
+  if (node !== undefined) assertNodeKnown(ctx, node, declared, stacks);
+  const isSelected = (name: string): boolean => node === undefined || getNodeName(name) === node;
   const inventory = listInventory(ctx.deps);
-  const prunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
-  const outgoing = prune ? listUnguarded(prunePlan) : [];
-  const separate = await ctx.revisions.evaluate(
-    names,
+  const fleetPrunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
+  const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
+  const policy = { ...MANUAL_POLICY, obeysWindows };
+  const { evaluations, held, handovers, unreachable } = await planNodes(ctx, {
     snapshot,
-    index,
-    {
-      pruned: outgoing,
+    names: (stacks.length > 0 ? stacks : declared).filter(isSelected),
+    outgoing: {
+      pruned: prune ? listUnguarded(selectedPrunePlan) : [],
       undeclared: listUndeclared(snapshot.fleet, inventory),
     },
-    followsLocalTags ? 'manual' : 'automatic',
-  );
-  const held = await findHolds(ctx, separate, snapshot, withoutData);
-  const policy = { ...MANUAL_POLICY, obeysWindows };
-  const handovers = await findAllHandovers(ctx, separate, index, outgoing);
-  const deployable = new Set(selectWork(ctx, separate, held, policy).work.map(({ name }) => name));
-  const pruned = outgoing
-    .filter((applied) =>
-      handovers.every(({ predecessor, successor }) => predecessor !== applied || deployable.has(successor)),
-    )
-    .map(({ project }) => project);
-  const evaluations = await planDependents(
-    ctx,
-    separate,
-    index,
-    pruned,
-    (all) => selectWork(ctx, all, held, policy).work,
-  );
+    policy,
+    withoutData,
+    updates: followsLocalTags ? 'manual' : 'automatic',
+  });
+  const isReachable = (name: string): boolean => !unreachable.has(getNodeName(name));
+  const prunePlan = narrowPrunePlan(selectedPrunePlan, isReachable);
   const { work, waiting } = selectWork(ctx, evaluations, held, policy);
   const layers = orderStacks(snapshot.fleet.stacks, work);
   const digest = work.length > 0 ? planDeploy(work, layers, ctx.deps.settings.concurrency).digest : '';
@@ -111,7 +118,14 @@ export async function createPlan(
     work,
     waiting,
     held,
-    interrupted: describeInterrupted(ctx, stacks),
+    interrupted: new Map(
+      [...describeInterrupted(ctx, stacks)].filter(([name]) => isSelected(name) && isReachable(name)),
+    ),
+    unreachable,
+    unknown: [
+      ...evaluations.filter(({ kind }) => kind !== 'invalid').map(({ name }) => name),
+      ...selectedPrunePlan.removable.map(({ stack }) => stack),
+    ].filter((name) => !isReachable(name)),
     hooks,
     lostHooks: uninstallHooks.lost,
     rejection,
@@ -121,6 +135,18 @@ export async function createPlan(
     handovers,
     digest,
   };
+}
+
+function assertNodeKnown(
+  ctx: OperationContext,
+  node: string,
+  declared: readonly string[],
+  stacks: readonly string[],
+): void {
+  if (!declared.some((name) => getNodeName(name) === node)) requireNode(ctx, node);
+  const other = stacks.find((name) => getNodeName(name) !== node);
+  if (other !== undefined)
+    throw new Fault('USAGE', `stack ${other} runs on node ${getNodeName(other)}, not on ${node}`);
 }
 
 function describeInterrupted(

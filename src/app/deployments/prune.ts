@@ -1,7 +1,9 @@
 // Uninstalls the stacks that were removed from git.
+
 import { Fault } from '../../core/fault.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import { filterByNode, listInventory } from '../../operations/lifecycle/inventory.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
 import { findBlockedRenames } from '../../operations/reconcile/blocked-renames.ts';
@@ -10,6 +12,7 @@ import { listOutgoingStacks, type PruneOutcome, uninstallUndeclared } from '../.
 import { deleteRequestStack, isTemporaryStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
+import { toNodeFault } from '../nodes/node-fault.ts';
 import { fetchFleet } from '../source.ts';
 import { assertNotRestoring } from '../stacks/holds.ts';
 import { previewUninstallHooks } from './plan.ts';
@@ -74,9 +77,12 @@ export async function pruneStacks(
       `the prune list changed since it was reviewed; its digest is now ${prunePlan.digest}`,
     );
   // Confirming a list does not say that a renamed stack may start on empty data. Only naming the stack does.
-  const renames = names.length > 0 ? [] : await listBlockedRenames(ctx, revision, prunePlan);
+  const unreachable = new Map<string, Fault>();
+  const renames = names.length > 0 ? [] : await listBlockedRenames(ctx, revision, prunePlan, unreachable);
   return uninstallUndeclared(ctx, prunePlan.removable, {
     shouldKeep: ({ stack }) => {
+      const outage = unreachable.get(getNodeName(stack));
+      if (outage) throw outage;
       const rename = renames.find(({ predecessor }) => predecessor.stack === stack);
       if (!rename) return false;
       const message = `cannot prune stack ${stack}: stack ${rename.successor} may be its new name, and would start without its data`;
@@ -92,21 +98,29 @@ export async function pruneStacks(
   });
 }
 
+/** Adds the nodes that it could not check to `unreachable`. */
 async function listBlockedRenames(
   ctx: OperationContext,
   revision: string,
   { removable }: PrunePlan,
+  unreachable: Map<string, Fault>,
 ): Promise<readonly Handover[]> {
   const snapshot = await ctx.reader.read(revision);
   const { stacks, broken } = snapshot.fleet;
   const added = [...stacks.keys(), ...broken.keys()].filter((name) => ctx.deps.store.applied(name) === null);
-  if (added.length === 0) return [];
-  const index = await ctx.observer.observe('known');
-  const evaluations = await ctx.revisions.evaluate(
-    added,
-    snapshot,
-    index,
-    listOutgoingStacks(ctx.deps, snapshot.fleet),
-  );
-  return findBlockedRenames(ctx, evaluations, index, removable);
+  const outgoing = listOutgoingStacks(ctx.deps, snapshot.fleet);
+  const found = [...Map.groupBy(added, getNodeName)].map(async ([node, names]): Promise<readonly Handover[]> => {
+    const candidates = filterByNode(removable, node);
+    if (candidates.length === 0) return [];
+    try {
+      const nodeCtx = ctx.forNode(node);
+      const index = await nodeCtx.observer.observe('known');
+      const evaluations = await nodeCtx.revisions.evaluate(names, snapshot, index, outgoing);
+      return await findBlockedRenames(nodeCtx, evaluations, index, candidates);
+    } catch (error) {
+      unreachable.set(node, toNodeFault(ctx, error));
+      return [];
+    }
+  });
+  return (await Promise.all(found)).flat();
 }

@@ -1,7 +1,9 @@
 // Stores the status of the stacks in a manual run.
+
 import type { Fault } from '../../core/fault.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { DeployOutcome } from '../../operations/deploy/deploy.ts';
@@ -17,6 +19,7 @@ import { updateStackStatus } from '../../operations/reconcile/update-status.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../../operations/source/verify-revision.ts';
 import { isLocked } from '../../state/leases.ts';
+import { toNodeFault } from '../nodes/node-fault.ts';
 import type { PlanView } from './plan.ts';
 
 /**
@@ -34,12 +37,47 @@ export async function updateIdleStatuses(
     (evaluation): evaluation is EvaluatedStack =>
       evaluation.kind === 'evaluated' && !names.has(evaluation.name) && !isLocked(ctx.deps, evaluation.name),
   );
-  if (untouched.length === 0) return;
-  const index = await ctx.observer.observe(untouched.map((planned) => planned.name));
-  for (const planned of untouched) {
+  const byNode = Map.groupBy(untouched, ({ name }) => getNodeName(name));
+  await Promise.all(
+    [...byNode].map(([node, stacks]) => updateIdleOnNode(ctx.forNode(node), { ...view, held }, stacks)),
+  );
+}
+
+async function updateIdleOnNode(
+  ctx: OperationContext,
+  view: PlanView,
+  stacks: readonly EvaluatedStack[],
+): Promise<void> {
+  const index = await orMarkUnknown(ctx, stacks, view.snapshot, ctx.observer.observe(stacks.map(({ name }) => name)));
+  if (!index) return;
+  for (const planned of stacks) {
     // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
     const evaluated = planned.resolved.unminted.length > 0 ? planned : await ctx.evaluator.reevaluate(planned, index);
-    updateStatus(ctx, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, { ...view, held }));
+    updateStatus(ctx, evaluated, view.snapshot, getUndeployedOutcome(ctx, evaluated, view));
+  }
+}
+
+/** A node that is lost during the run makes its own stacks unknown, and must not end the run for the other nodes. */
+async function orMarkUnknown<T>(
+  ctx: OperationContext,
+  stacks: readonly EvaluatedStack[],
+  { revision: { commit: newest } }: FleetSnapshot,
+  observing: Promise<T>,
+): Promise<T | null> {
+  try {
+    return await observing;
+  } catch (error) {
+    const fault = toNodeFault(ctx, error);
+    const verified = getRevisionVerification(ctx.deps, null, newest);
+    for (const { name } of stacks)
+      updateStackStatus(ctx.deps, name, {
+        evaluated: null,
+        newest,
+        verified,
+        outcome: { kind: 'failed', fault },
+        failures: 0,
+      });
+    return null;
   }
 }
 
@@ -71,8 +109,8 @@ export async function updateWaitingStatuses(
     );
     if (!planned || provider === undefined) continue;
     waiting.add(name);
-    const evaluated = await observeAgain(ctx, planned);
-    updateStatus(ctx, evaluated, planned.snapshot, { kind: 'waiting', provider });
+    const evaluated = await orMarkUnknown(ctx, [planned], planned.snapshot, observeAgain(ctx, planned));
+    if (evaluated) updateStatus(ctx, evaluated, planned.snapshot, { kind: 'waiting', provider });
   }
 }
 
@@ -103,7 +141,10 @@ export async function concludeDeploy(
 ): Promise<Conclusion> {
   const facts = collectStackFacts(ctx.deps, planned, findCurrentHold(ctx.deps, planned.stack));
   const conclusion = conclude(facts, fault, MANUAL_POLICY);
-  if (conclusion.outcome) updateStatus(ctx, await observeAgain(ctx, planned), newest, conclusion.outcome);
+  if (!conclusion.outcome) return conclusion;
+  const evaluated = await orMarkUnknown(ctx, [planned], newest, observeAgain(ctx, planned));
+  if (!evaluated) return { ...conclusion, rollBack: false };
+  updateStatus(ctx, evaluated, newest, conclusion.outcome);
   return conclusion;
 }
 

@@ -1,6 +1,8 @@
 // Streams the logs of a stack's containers.
+
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
@@ -27,7 +29,7 @@ export async function streamLogs(
   const options = { tail, follow, signal: stop };
   const { engine, observer } = ctx.forStack(stack).node;
   const index = await observer.observe('known');
-  const containers = (index.containers.get(stack) ?? []).filter(
+  const containers = (index.containers.get(getProjectName(stack)) ?? []).filter(
     (container) => service === undefined || container.service === service,
   );
   if (containers.length === 0) {

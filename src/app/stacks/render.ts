@@ -19,7 +19,7 @@ export async function renderStack(
   const stack = snapshot.fleet.stacks.get(name);
   const errors = snapshot.fleet.broken.get(name);
   if (!stack) throw errors ? new InvalidStack(errors) : createUnknownStackFault(ctx, name, snapshot);
-  const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, {
+  const resolved = await ctx.forStack(stack).resolver.resolve(stack, snapshot, undefined, {
     closed: true,
     allowBlocked: true,
   });

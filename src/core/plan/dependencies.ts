@@ -15,8 +15,9 @@ export interface Dependency {
    * - `creator`: it creates a missing network, volume or container that the dependent stack uses.
    * - `co-creator`: both declare the missing resource, or it may replace a resource that the dependent stack uses. They
    *   must not race, but either can do without the other.
+   * - `earlier-copy`: the same stack on a node that comes earlier in its `nodes`.
    */
-  readonly kind: 'declared' | 'creator' | 'co-creator';
+  readonly kind: 'declared' | 'creator' | 'co-creator' | 'earlier-copy';
 }
 
 type Declaration = Pick<LoadedStack, 'integrate' | 'dependsOn'>;

@@ -22,7 +22,8 @@ export async function revertProjectFiles(run: DeployRun, name: string): Promise<
 }
 
 async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedStack): Promise<void> {
-  const { ctx, deps } = run;
+  const ctx = run.ctx.forStack(name);
+  const { deps } = ctx;
   const { store } = deps;
   const { commit } = evaluated.snapshot.revision;
   const applied = store.applied(name);
@@ -39,9 +40,7 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     const snapshot = await ctx.reader.read(applied.revision);
     const stack = snapshot.fleet.stacks.get(name);
     if (stack && areFilesWritten(deps, stack)) return;
-    const index = attempt?.touched
-      ? await ctx.forStack(evaluated.stack).observer.observe([evaluated.resolved.desired.project])
-      : evaluated.index;
+    const index = attempt?.touched ? await ctx.observer.observe([evaluated.resolved.desired.project]) : evaluated.index;
     const before = await ctx.evaluator.evaluateStack(name, snapshot, index);
     if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');

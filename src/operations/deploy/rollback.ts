@@ -124,7 +124,7 @@ async function hasUndeployedChange(
     throw error;
   }
   try {
-    return (await ctx.resolver.resolve(wanted, effective)).desired.digest !== applied.desired.digest;
+    return (await ctx.forStack(stack).resolver.resolve(wanted, effective)).desired.digest !== applied.desired.digest;
   } catch (error) {
     if (error instanceof InvalidStack) return true;
     throw error;
@@ -153,7 +153,7 @@ export async function recordManualRollback(
   if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
     throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
   await loadStackAtRevision(ctx, commit, stack);
-  const { desired } = await ctx.resolver.resolve(spec, snapshot);
+  const { desired } = await ctx.forStack(stack).resolver.resolve(spec, snapshot);
   await source.pin(`stack-${stack}-instead`, commit);
   const earlier = await findRollbackImages(ctx, stack, snapshot, commit);
   const current = { ...ctx.deps.store.applied(stack)?.images, ...ctx.deps.store.attempt(stack)?.imageUpdates };

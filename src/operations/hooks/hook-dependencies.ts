@@ -5,6 +5,7 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { createHookPorts } from '../../hooks/engine-ports.ts';
 import type { HookDeps } from '../../hooks/run.ts';
 import { createClusterResolver } from '../../refs/cluster.ts';
@@ -81,6 +82,14 @@ export function createRestoreOnlyDeps(
   };
 }
 
+/** A bare name means the stack on the same node, or else the only stack of that name. */
+function findReferencedStack(name: string, node: string, stacks: readonly string[]): string | null {
+  const id = formatStackId(getProjectName(name), name.includes('@') ? getNodeName(name) : node);
+  if (stacks.includes(id)) return id;
+  const [only, ...others] = new Set(stacks.filter((stack) => getProjectName(stack) === name));
+  return only !== undefined && others.length === 0 ? only : null;
+}
+
 export function createHookDeps(
   parent: OperationContext,
   subject: HookSubject,
@@ -88,7 +97,7 @@ export function createHookDeps(
   note: ((line: string) => void) | undefined,
 ): HookDeps {
   const ctx = parent.forStack(subject.stack);
-  const { deps, observer } = ctx;
+  const { deps } = ctx;
   const { clock, store, state, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
   const { stack, snapshot, resolved } = subject;
   const applied = store.applied(stack.name);
@@ -97,6 +106,11 @@ export function createHookDeps(
     subject.runningRevision === 'deployed' && applied
       ? { desired: applied.desired, model: (signal) => loadModelAtRevision(ctx, applied.revision, stack.name, signal) }
       : resolved;
+  const findStack = (name: string): string | null =>
+    findReferencedStack(name, stack.node, [
+      ...snapshot.fleet.stacks.keys(),
+      ...store.allApplied().map((record) => record.stack),
+    ]);
   return {
     clock,
     redact,
@@ -137,11 +151,12 @@ export function createHookDeps(
       })),
       dns: createDnsResolver((name, kind) => net.lookup(name, kind)),
       stack: stackRefs({
-        exists: (name) => snapshot.fleet.stacks.has(name) || store.applied(name) !== null,
-        revision: (name) => store.applied(name)?.revision ?? null,
+        exists: (name) => findStack(name) !== null,
+        revision: (name) => store.applied(findStack(name) ?? name)?.revision ?? null,
         async containerId(name, service) {
-          const project = store.applied(name)?.project ?? name;
-          const { containers } = (await observer.observe('known')).observed;
+          const id = findStack(name) ?? name;
+          const project = store.applied(id)?.project ?? getProjectName(id);
+          const { containers } = (await ctx.forStack(id).observer.observe('known')).observed;
           const running = containers.find(
             (container) =>
               container.project === project &&

@@ -68,7 +68,7 @@ export async function resumeInterruptedHooks(
     async (state) => {
       try {
         const { snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
-        const resolved = await ctx.resolver.resolve(stack, snapshot, options.signal);
+        const resolved = await ctx.forStack(stack).resolver.resolve(stack, snapshot, options.signal);
         const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
         declared.set(runKey(state.run), stack);

@@ -118,7 +118,7 @@ async function resolveDeclaredSubject(
   return {
     stack,
     snapshot,
-    resolved: await ctx.resolver.resolve(stack, snapshot, signal, { mint }),
+    resolved: await ctx.forStack(stack).resolver.resolve(stack, snapshot, signal, { mint }),
     runningRevision: 'this',
   };
 }

@@ -1,10 +1,12 @@
 // Tracks the images that Windlass built, and removes those that nothing needs any more. A label would not identify
 // them, because every image that is based on one inherits its labels.
+
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault } from '../../core/fault.ts';
 import { isSameReference } from '../../core/images/pins.ts';
 import { formatImage } from '../../core/state/image-pin.ts';
 import type { ObservedImage } from '../../core/state/observed.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { BuiltImage } from '../../state/records/images.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -24,7 +26,7 @@ export function recordBuiltImages(
   state.stack.builtImages.put(stack, [...built.values()]);
 }
 
-/** Never throws, because an image that is left over harms no stack. The next call tries again. */
+/** Covers the context's node. It never throws, because an image that is left over harms no stack. The next call tries again. */
 export async function removeUnusedBuiltImages(
   ctx: OperationContext,
   signal: AbortSignal,
@@ -32,7 +34,7 @@ export async function removeUnusedBuiltImages(
 ): Promise<void> {
   const { deps } = ctx;
   // Read the records before observing, so that an image that is built meanwhile does not look removed.
-  const records = deps.state.stack.builtImages.entries();
+  const records = [...deps.state.stack.builtImages.entries()].filter(([stack]) => getNodeName(stack) === ctx.node.name);
   let observing: Promise<ObservedIndex> | undefined;
   let archived: Promise<ReadonlySet<string>> | undefined;
   for (const [stack, images] of records)

@@ -43,13 +43,14 @@ const followsRegistry = (service: DesiredService, { digest }: ImagePin): boolean
   digest !== null &&
   getRepository(digest) === getRepository(service.image);
 
-/** `digests` holds the registry's responses by image, so that stacks with the same image cause one request. */
+/** `digests` holds the registry's responses by node and image, so that stacks with the same image cause one request. */
 export async function checkRegistry(
-  ctx: OperationContext,
+  parent: OperationContext,
   stack: string,
   digests: Map<string, Promise<string>>,
   signal: AbortSignal,
 ): Promise<ImageCheckResult> {
+  const ctx = parent.forStack(stack);
   const { store, state, clock, engine } = ctx.deps;
   const applied = store.applied(stack);
   const last = state.stack.imageChecks.get(stack);
@@ -62,8 +63,10 @@ export async function checkRegistry(
     if (!current || !followsRegistry(service, current)) continue;
     const earlier = last?.updates[service.name];
     try {
-      const request = digests.get(service.image) ?? engine.readRegistryDigest(service.image, signal);
-      digests.set(service.image, request);
+      // Each engine asks the registry itself, and `localhost:5000` is a different registry on each node.
+      const key = `${ctx.node.name} ${service.image}`;
+      const request = digests.get(key) ?? engine.readRegistryDigest(service.image, signal);
+      digests.set(key, request);
       const digest = `${getRepository(service.image)}@${await request}`;
       if (isSameReference(digest, current.digest ?? '')) continue;
       const pin = await pullByDigest(ctx, service, digest, signal);

@@ -1,6 +1,8 @@
 // The inventory of stacks that may have resources on the engine.
+
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -18,6 +20,9 @@ export function listInventory({ store, state }: Pick<Dependencies, 'store' | 'st
 /** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
 export const isInInventory = (deps: Pick<Dependencies, 'store' | 'state'>, stack: string): boolean =>
   listInventory(deps).some((record) => record.stack === stack);
+
+export const filterByNode = (records: readonly Applied[], node: string): readonly Applied[] =>
+  records.filter(({ stack }) => getNodeName(stack) === node);
 
 /**
  * Lists the stacks that are no longer declared. A stack with an unreadable file is in `fleet.broken` and still counts

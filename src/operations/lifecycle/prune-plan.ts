@@ -47,6 +47,14 @@ export function planNamedPrune(fleet: LoadedFleet, applied: readonly Applied[], 
   return { removable, kept: [], guard: null, digest: digestPruneList(removable) };
 }
 
+/** Keeps the guard, which applies to the whole commit. A guarded list stays whole, because its digest is what is confirmed. */
+export function narrowPrunePlan(plan: PrunePlan, isIncluded: (stack: string) => boolean): PrunePlan {
+  if (plan.guard !== null) return plan;
+  const removable = plan.removable.filter(({ stack }) => isIncluded(stack));
+  const kept = plan.kept.filter(({ stack }) => isIncluded(stack));
+  return { removable, kept, guard: null, digest: digestPruneList(removable) };
+}
+
 const digestPruneList = (removable: readonly Applied[]): string =>
   createHash('sha256')
     .update(JSON.stringify(removable.map((record) => [record.stack, record.desired.digest]).sort()))

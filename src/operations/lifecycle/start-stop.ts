@@ -7,6 +7,7 @@ import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { unquiesceStack, withQuiesceRecord } from '../backup/quiesce.ts';
@@ -47,7 +48,11 @@ export async function runLifecycleAction(
     await unquiesceStack(ctx, stack, signal);
     const applied = deps.store.applied(stack);
     const index = await observer.observe('known');
-    const containers = orderContainers(listProjectContainers(index, applied?.project ?? stack), applied, action);
+    const containers = orderContainers(
+      listProjectContainers(index, applied?.project ?? getProjectName(stack)),
+      applied,
+      action,
+    );
     if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
     const compose = await loadComposeHookInput(ctx, applied, signal);
     const gated = new Set(applied?.desired.services.filter(hasPreStartHooks).map((service) => service.name));

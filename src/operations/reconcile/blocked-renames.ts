@@ -1,10 +1,12 @@
 // Finds the removed stacks that must not be pruned, because their data may belong to a new stack that cannot be
 // deployed. Once they are pruned, nothing would keep that stack from starting on empty data.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { listServiceMounts } from '../../core/state/desired-mounts.ts';
 import type { OperationContext } from '../context.ts';
+import { filterByNode } from '../lifecycle/inventory.ts';
 import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
 import { findHandovers, type Handover } from './handover.ts';
 import { listKeptStacks } from './renamed-stacks.ts';
@@ -12,7 +14,7 @@ import { listKeptStacks } from './renamed-stacks.ts';
 /** The `resource` of a handover whose successor is blocked. */
 export const DATA_HANDOVER = 'data';
 
-/** Lists each stack of `outgoing` that waits for a successor, whether or not that one can be deployed. */
+/** Lists each stack of `outgoing` that waits for a successor on the context's node, whether or not that one can be deployed. */
 export async function findAllHandovers(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],
@@ -28,8 +30,9 @@ export async function findBlockedRenames(
   ctx: OperationContext,
   evaluations: readonly StackEvaluation[],
   index: ObservedIndex,
-  outgoing: readonly Applied[],
+  pruned: readonly Applied[],
 ): Promise<readonly Handover[]> {
+  const outgoing = filterByNode(pruned, ctx.node.name);
   if (outgoing.length === 0) return [];
   const unreadable = evaluations
     .filter((evaluation) => getEvaluatedStack(evaluation) === null && ctx.deps.store.applied(evaluation.name) === null)

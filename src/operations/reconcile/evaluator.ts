@@ -16,6 +16,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
@@ -34,7 +35,12 @@ import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
-import { findClaimConflicts, NO_OUTGOING_STACKS, type OutgoingStacks } from './port-and-name-conflicts.ts';
+import {
+  filterOutgoing,
+  findClaimConflicts,
+  NO_OUTGOING_STACKS,
+  type OutgoingStacks,
+} from './port-and-name-conflicts.ts';
 import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-stacks.ts';
 import { checkStrandedData } from './stranded-data.ts';
 
@@ -52,17 +58,18 @@ export class StackEvaluator {
   }
 
   /**
-   * Evaluates the named stacks against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
+   * Evaluates the named stacks of this node against one observation. Pruned stacks and those that `isAbsent` selects claim no ports
    * or names.
    */
   async evaluate(
     names: readonly string[],
     snapshot: FleetSnapshot,
     index: ObservedIndex,
-    outgoing: OutgoingStacks = NO_OUTGOING_STACKS,
+    fleetOutgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
     imageOptions: ImageOptions = {},
   ): Promise<readonly StackEvaluation[]> {
+    const outgoing = filterOutgoing(fleetOutgoing, this.#node.name);
     const evaluations = this.#addInferredDependencies(
       await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index, imageOptions))),
       snapshot,
@@ -118,7 +125,10 @@ export class StackEvaluator {
     const isNew = (name: string): boolean => this.#deps.store.applied(name) === null;
     if (outgoing.undeclared.length === 0) return faults;
     const unselected = (outgoing.pruned.length > 0 ? [...snapshot.fleet.stacks.keys()] : []).filter(
-      (name) => evaluations.every((evaluation) => evaluation.name !== name) && isNew(name),
+      (name) =>
+        evaluations.every((evaluation) => evaluation.name !== name) &&
+        isNew(name) &&
+        getNodeName(name) === this.#node.name,
     );
     const others = await Promise.all(unselected.map((name) => this.evaluateStack(name, snapshot, index)));
     for (const evaluation of [...evaluations, ...others]) {

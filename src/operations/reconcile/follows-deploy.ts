@@ -1,6 +1,8 @@
 // Tells the consequences of another stack's deploy from drift that the operator caused.
+
 import type { Cause } from '../../core/diff/change.ts';
 import { findExternalContainer } from '../../core/diff/namespaces.ts';
+import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
@@ -14,10 +16,11 @@ const KNOCK_ON_CAUSES: ReadonlySet<Cause> = new Set(['parent-recreated', 'depend
 export function followsOtherDeploy({ store }: Dependencies, { name, diff, index, resolved }: EvaluatedStack): boolean {
   const isStartedByDeploy = (containerName: string): boolean => {
     const container = findExternalContainer(index, containerName);
-    if (!container || container.project === '' || container.project === name) return false;
-    if (store.attempt(container.project)?.lastFault === null) return true;
+    if (!container || container.project === '' || container.project === resolved.desired.project) return false;
+    const owner = formatStackId(container.project, getNodeName(name));
+    if (store.attempt(owner)?.lastFault === null) return true;
     const startedAtMs = container.detail ? Date.parse(container.detail.startedAt) : container.createdAtMs;
-    return startedAtMs <= (store.applied(container.project)?.atMs ?? 0);
+    return startedAtMs <= (store.applied(owner)?.atMs ?? 0);
   };
   const isOwnService = (detail: string): boolean => resolved.desired.services.some((spec) => spec.name === detail);
   const causes = diff.changes.filter(

@@ -1,6 +1,9 @@
 // Finds the ports, container names and services that pass from a pruned stack to a declared one.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { filterByNode } from '../lifecycle/inventory.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 import {
   addressesOverlap,
@@ -21,13 +24,15 @@ export interface Handover {
 
 /**
  * Finds the pruned stacks whose port or container name one of `stacks` needs, or that it is a rename of. Each is removed
- * just before its successor starts, and keeps running if the successor cannot be deployed.
+ * just before its successor starts, and keeps running if the successor cannot be deployed. `stacks` and `index` belong
+ * to one node.
  */
 export function findHandovers(
   stacks: readonly EvaluatedStack[],
   index: ObservedIndex,
-  outgoing: readonly Applied[],
+  pruned: readonly Applied[],
 ): readonly Handover[] {
+  const outgoing = stacks[0] ? filterByNode(pruned, getNodeName(stacks[0].name)) : [];
   if (outgoing.length === 0) return [];
   const taken = indexPortClaims(index, (project) => project);
   const formerNames = new Map(stacks.map((stack) => [stack.name, listFormerNames(stack, outgoing)]));

@@ -3,5 +3,6 @@ import type { OperationContext } from '../context.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 
 export async function observeAgain(ctx: OperationContext, evaluated: EvaluatedStack): Promise<EvaluatedStack> {
-  return ctx.evaluator.reevaluate(evaluated, await ctx.observer.observe('known'));
+  const { evaluator, observer } = ctx.forStack(evaluated.name);
+  return evaluator.reevaluate(evaluated, await observer.observe('known'));
 }

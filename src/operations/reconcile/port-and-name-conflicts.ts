@@ -1,5 +1,6 @@
 // Detects conflicts over published ports and container names before a deploy changes anything.
 // A stack that the same plan prunes frees both its ports and its names. A quiesced stack frees only its ports.
+
 import { getContainerName } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -7,6 +8,8 @@ import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired, PublishedPort as Port } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { filterByNode } from '../lifecycle/inventory.ts';
 import {
   addressesOverlap,
   type Claimant,
@@ -27,6 +30,16 @@ export interface OutgoingStacks {
 }
 
 export const NO_OUTGOING_STACKS: OutgoingStacks = { pruned: [], undeclared: [] };
+
+/** Ports, container names and volumes are unique only per engine, so the stacks of other nodes must not count. */
+export const filterOutgoing = (
+  { pruned, undeclared, quiesced = [] }: OutgoingStacks,
+  node: string,
+): OutgoingStacks => ({
+  pruned: filterByNode(pruned, node),
+  undeclared: filterByNode(undeclared, node),
+  quiesced: filterByNode(quiesced, node),
+});
 
 /** Finds a conflict within one stack: a fixed port for several replicas, or the same port for two services. */
 export function findInternalPortConflict({ name, resolved: { desired } }: Claimant): Fault | null {
@@ -246,7 +259,9 @@ export function findClaimConflicts(
 export function findQuiescedPortConflict({ name, resolved }: Claimant, quiesced: readonly Claimant[]): Fault | null {
   for (const { port, service } of listDeclaredPorts(resolved.desired))
     for (const { name: holder, resolved: other } of quiesced)
-      for (const { port: otherPort } of holder === name ? [] : listDeclaredPorts(other.desired))
+      for (const { port: otherPort } of holder === name || getNodeName(holder) !== getNodeName(name)
+        ? []
+        : listDeclaredPorts(other.desired))
         if (formatPort(port) === formatPort(otherPort) && addressesOverlap(port.hostIp, otherPort.hostIp)) {
           const { published, protocol } = port;
           const message = `stack ${name} needs port ${formatPort(port)}, which belongs to stack ${holder}; that stack is only stopped for its backup`;

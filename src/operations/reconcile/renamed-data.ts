@@ -85,7 +85,7 @@ async function listLostFolders(
       const inTree = pathWithin(tree, source);
       const path = inTree ?? overlay?.paths.find((other) => join(overlay.directory, other) === source);
       // Git restores a read-only mount in the project folder. Another host path matters if it contains the old name.
-      if (path === undefined ? !replacement || !source.includes(former.stack) : inTree !== null && !isWritable)
+      if (path === undefined ? !replacement || !source.includes(former.project) : inTree !== null && !isWritable)
         continue;
       const query = { location: source, path: path ?? '', files: path === undefined ? [] : files, isWritable };
       if ((await findLocalData(deps, query)).length === 0) continue;

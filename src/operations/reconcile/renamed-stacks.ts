@@ -52,7 +52,7 @@ export async function checkRenamedData(
     const cure =
       remedies.length === lost.length
         ? `to use the data under the new name: ${[...stop, ...remedies].join('; ')}`
-        : `set \`name: ${former.stack}\` in stack.yaml`;
+        : `set \`name: ${former.project}\` in stack.yaml`;
     return new Fault(
       'STACK_RENAMED',
       `stack ${name} looks like a rename of ${former.stack}, and would start without ${lost.map(({ what }) => what).join(', ')}`,

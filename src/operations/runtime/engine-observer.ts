@@ -1,8 +1,11 @@
 // Merges concurrent observations of the engine into one. A caller never gets an observation that started before its
 // call.
+
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 
+/** A list holds project names or stack IDs. */
 export type InspectScope = 'known' | 'all' | readonly string[];
 
 export class EngineObserver {
@@ -35,5 +38,5 @@ export class EngineObserver {
 function mergeScopes(before: Set<string> | 'all' | 'known', more: InspectScope): Set<string> | 'all' | 'known' {
   if (before === 'all' || more === 'all') return 'all';
   if (more === 'known') return before;
-  return new Set([...(before instanceof Set ? before : []), ...more]);
+  return new Set([...(before instanceof Set ? before : []), ...more.map(getProjectName)]);
 }

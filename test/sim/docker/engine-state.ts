@@ -164,6 +164,7 @@ export class SimEngine {
   }
 
   addNetwork(network: Omit<SimNetwork, 'id'>): SimNetwork {
+    assertValidName(network.name);
     const added = { ...network, id: this.nextId() };
     this.networks.set(added.id, added);
     this.#emit({
@@ -197,6 +198,7 @@ export class SimEngine {
   }
 
   addVolume(name: string, labels: Readonly<Record<string, string>>): SimVolume {
+    assertValidName(name);
     const volume: SimVolume = { name, labels, owner: null };
     this.volumes.set(name, volume);
     this.#emit({ kind: 'volume', action: 'create', id: name, project: labels[composeLabel.project] ?? '' });
@@ -218,6 +220,8 @@ export class SimEngine {
   }
 
   addImage(image: SimImage, tag: string | null): void {
+    // An `@` is valid only before a digest.
+    if (tag !== null) assertValidName(tag.replace('@sha256:', ':'));
     this.images.set(image.id, image);
     if (tag !== null) this.tags.set(tag, image.id);
     this.#emit({ kind: 'image', action: 'tag', id: image.id });
@@ -240,6 +244,8 @@ export class SimEngine {
   }
 
   create(spec: ContainerSpec): SimContainer {
+    assertValidName(spec.name);
+    assertValidName(spec.labels[composeLabel.project] ?? '');
     const taken = [...this.containers.values()].find((container) => container.name === spec.name);
     if (taken !== undefined) {
       throw new Fault(
@@ -349,6 +355,7 @@ export class SimEngine {
   }
 
   rename(container: SimContainer, name: string): void {
+    assertValidName(name);
     if ([...this.containers.values()].some((other) => other.name === name)) {
       throw new Fault('ENGINE_REFUSED', `Conflict. The container name "/${name}" is already in use`, {
         data: { status: 409, reason: 'name-taken' },
@@ -610,6 +617,11 @@ export class SimEngine {
     };
     for (const listener of [...this.listeners]) listener(full);
   }
+}
+
+/** Docker and Compose reject an `@` too. Here it means that a stack's ID was used as its project name. */
+export function assertValidName(name: string): void {
+  if (name.includes('@')) throw new Fault('ENGINE_REFUSED', `invalid name ${name}: it must not contain "@"`);
 }
 
 export function isAlive(container: SimContainer): boolean {

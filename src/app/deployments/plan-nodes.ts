@@ -1,0 +1,92 @@
+// Evaluates the stacks of a plan on their nodes, all nodes in parallel.
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Fault } from '../../core/fault.ts';
+import type { ImageOptions } from '../../core/images/select-images.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { filterByNode } from '../../operations/lifecycle/inventory.ts';
+import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
+import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { Handover } from '../../operations/reconcile/handover.ts';
+import type { Policy } from '../../operations/reconcile/policy.ts';
+import type { OutgoingStacks } from '../../operations/reconcile/port-and-name-conflicts.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { toNodeFault } from '../nodes/node-fault.ts';
+import { planDependents } from './plan-dependents.ts';
+import { linkAcrossNodes } from './plan-links.ts';
+import { findHolds, selectWork } from './select-work.ts';
+
+interface NodePlanInput {
+  readonly snapshot: FleetSnapshot;
+  readonly names: readonly string[];
+  readonly outgoing: OutgoingStacks;
+  readonly policy: Policy;
+  readonly withoutData: boolean;
+  readonly updates: NonNullable<ImageOptions['updates']>;
+}
+
+interface NodePlan {
+  readonly evaluations: readonly StackEvaluation[];
+  readonly held: ReadonlyMap<string, Hold>;
+  readonly handovers: readonly Handover[];
+  readonly unreachable: ReadonlyMap<string, Fault>;
+}
+
+/** Contacts only the nodes that have a selected or a pruned stack. */
+export async function planNodes(ctx: OperationContext, input: NodePlanInput): Promise<NodePlan> {
+  const { names, outgoing } = input;
+  const nodes = new Set([...names, ...outgoing.pruned.map(({ stack }) => stack)].map(getNodeName));
+  if (nodes.size === 0 && ctx.nodeNames.length === 1) nodes.add(ctx.node.name);
+  const plans = await Promise.all(
+    [...nodes].map((node) =>
+      planNode(ctx, node, { ...input, names: names.filter((name) => getNodeName(name) === node) }),
+    ),
+  );
+  const held = new Map(plans.flatMap((plan) => [...plan.held]));
+  const unreachable = new Map(plans.flatMap((plan) => [...plan.unreachable]));
+  const evaluations = plans.flatMap((plan) => plan.evaluations);
+  return {
+    evaluations: linkAcrossNodes(ctx, input.snapshot, evaluations, unreachable, held),
+    held,
+    handovers: plans.flatMap((plan) => plan.handovers),
+    unreachable,
+  };
+}
+
+async function planNode(parent: OperationContext, node: string, input: NodePlanInput): Promise<NodePlan> {
+  const { snapshot, names, outgoing, policy } = input;
+  const { stacks, broken } = snapshot.fleet;
+  let ctx: OperationContext;
+  let index: ObservedIndex;
+  try {
+    ctx = parent.forNode(node);
+    // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
+    index = await ctx.observer.observe(
+      [...stacks.keys(), ...broken.keys()].filter((name) => getNodeName(name) === node),
+    );
+  } catch (error) {
+    return markUnknown(node, input, toNodeFault(parent, error));
+  }
+  const separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
+  const held = await findHolds(ctx, separate, snapshot, input.withoutData);
+  const handovers = await findAllHandovers(ctx, separate, index, outgoing.pruned);
+  const select = (all: readonly StackEvaluation[]) => selectWork(ctx, all, held, policy).work;
+  const deployable = new Set(select(separate).map(({ name }) => name));
+  const pruned = filterByNode(outgoing.pruned, node)
+    .filter((applied) =>
+      handovers.every(({ predecessor, successor }) => predecessor !== applied || deployable.has(successor)),
+    )
+    .map(({ project }) => project);
+  const evaluations = await planDependents(ctx, separate, index, pruned, select);
+  return { evaluations, held, handovers, unreachable: new Map() };
+}
+
+function markUnknown(node: string, { names, snapshot: { fleet } }: NodePlanInput, fault: Fault): NodePlan {
+  const evaluations = names.map((name): StackEvaluation => {
+    const diagnostics = fleet.broken.get(name);
+    if (diagnostics) return { kind: 'invalid', name, diagnostics };
+    return { kind: 'refused', name, stack: fleet.stacks.get(name) ?? null, fault, evaluated: null };
+  });
+  return { evaluations, held: new Map(), handovers: [], unreachable: new Map([[node, fault]]) };
+}
