@@ -26,6 +26,8 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   INTERFACE_NOT_PROVIDED: 'the provider of an integration does not offer the interface that the plug requires',
   JOB_UNKNOWN: 'a hook or backup.yaml refers to a job that has no `<name>.job.yaml` in the app',
   KIND_UNKNOWN: "a document's kind is unknown, or not allowed in this file",
+  NAME_AMBIGUOUS: 'different stacks on several nodes have this name; write `NAME@NODE`',
+  NODE_UNKNOWN: 'a stack selects a node that is missing under `nodes` in windlass.yaml',
   NAME_INVALID: 'a name has at most 63 lower-case letters, digits, `-` and `_`, and starts with a letter or digit',
   NAME_MISMATCH: 'the name in a document does not match its folder or file name',
   NAME_KEPT: 'a deployed stack keeps its name, and so its volumes, although Compose would now name it differently',

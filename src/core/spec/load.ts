@@ -10,8 +10,11 @@ import { discoverStacks } from './load/discover.ts';
 import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
+import { checkFleetNodes } from './load/node-selection.ts';
 import { checkImageSchedule, checkTimezone, resolveSettings } from './load/settings.ts';
 import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
+import { StackReferences } from './load/stack-references.ts';
+import { claimDeployedStacks } from './load/uncertain-nodes.ts';
 import type { LoadInput, Loading } from './loaded.ts';
 
 export type { LoadCache };
@@ -28,20 +31,36 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
     changedNameRecords,
   } = yield* keepDeployedNames(ctx, yield* discoverStacks(ctx));
   reportUndiscoveredProjects(ctx, found);
-  const declarations = dropIncludedProjects(ctx, found);
-  const candidates = declarations.map((declaration) => {
-    const { name, document, project } = declaration;
-    const settings = resolveSettings(name, document?.value ?? null, ctx.fleet?.value ?? null, aliases);
+  const declarations = claimDeployedStacks(ctx, dropIncludedProjects(ctx, found));
+  const hidden = yield* findHiddenStacks(ctx, declarations);
+  const hiddenNames = hidden.map(({ name }) => name);
+  const references = new StackReferences(ctx, declarations, hiddenNames, aliases);
+  const { copies } = references;
+  const candidates = declarations.map((unlinked) => {
+    const { name, node, document, project } = unlinked;
+    const { diagnostics, ...links } = references.link(unlinked);
+    const declaration = { ...unlinked, diagnostics: [...unlinked.diagnostics, ...diagnostics] };
+    const previousCopy = copies.get(name)?.find((_, index, all) => all[index + 1] === name);
+    const settings = {
+      ...links,
+      node,
+      ...(previousCopy ? { previousCopy } : {}),
+      ...resolveSettings(document?.value ?? null, ctx.fleet?.value ?? null),
+    };
     return project && document?.value?.app === undefined
       ? buildComposeStack(ctx, declaration, project, settings)
       : buildAppStack(ctx, apps, declaration, settings);
   });
-  candidates.push(...(yield* findHiddenStacks(ctx, declarations)));
-  ctx.diagnostics.push(...apps.warnAboutUnused());
+  ctx.diagnostics.push(...apps.warnAboutUnused(), ...references.warnAboutUnknownMembers());
   ctx.trimCache();
 
   const rootStack = declarations.find(({ folder }) => folder === '')?.name;
-  return { ...assembleFleet(ctx, candidates, aliases), ...(rootStack ? { rootStack } : {}), changedNameRecords };
+  return {
+    ...assembleFleet(ctx, [...candidates, ...hidden]),
+    ...(copies.size > 0 ? { copies } : {}),
+    ...(rootStack ? { rootStack } : {}),
+    changedNameRecords,
+  };
 }
 
 function* readFleetDocument(ctx: LoadContext): Reading<void> {
@@ -49,7 +68,7 @@ function* readFleetDocument(ctx: LoadContext): Reading<void> {
   if (file === undefined) return;
   const fleet = yield* ctx.readDocument('Fleet', file);
   ctx.fleet = fleet;
-  ctx.diagnostics.push(...fleet.diagnostics);
+  ctx.diagnostics.push(...fleet.diagnostics, ...checkFleetNodes(ctx, fleet));
   const imageSchedule = fleet.value?.defaults?.imageUpdates?.schedule;
   if (imageSchedule)
     ctx.diagnostics.push(...checkImageSchedule(imageSchedule, fleet.place(['defaults', 'imageUpdates', 'schedule'])));

@@ -20,6 +20,8 @@ export type Query =
   | { readonly kind: 'host-file'; readonly path: string }
   /** The projects on the engine that were created from this state directory, as a JSON array. */
   | { readonly kind: 'managed-projects' }
+  /** An empty text if the state directory has a project folder for the stack. */
+  | { readonly kind: 'project-folder'; readonly stack: string }
   /** The plaintext of a SOPS file. */
   | { readonly kind: 'decrypt'; readonly path: string; readonly text: string }
   /** The documents of a YAML file as Compose parses them, uninterpolated, as a JSON array. */
@@ -73,6 +75,7 @@ export interface UnusableEntry {
 }
 
 export interface LoadedStack {
+  /** The stack's ID: `NAME` on the local node, and `NAME@NODE` on any other. */
   readonly name: string;
   readonly place: Place;
   readonly layout: Layout;
@@ -92,6 +95,8 @@ export interface LoadedStack {
   readonly ports: Readonly<Record<string, readonly string[]>>;
   readonly replicas: Readonly<Record<string, number>>;
   readonly node: string;
+  /** With `nodes`, the ID of the copy that is deployed before this one. That copy may be broken. */
+  readonly previousCopy?: string;
   readonly runtime: 'compose' | 'swarm';
   readonly suspend: { readonly reason: string; readonly untilMs: number } | null;
   readonly drift: Drift;
@@ -129,6 +134,8 @@ export interface LoadedFleet {
   readonly diagnostics: readonly Diagnostic[];
   /** Names in dependency order; stacks of one layer do not depend on each other. */
   readonly layers: readonly (readonly string[])[];
+  /** For each stack of a declaration with several nodes, broken or not, the IDs of all copies in order. */
+  readonly copies?: ReadonlyMap<string, readonly string[]>;
   /** The stack of the project in the repository's root folder, which `root` also addresses. */
   readonly rootStack?: string;
   /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */
@@ -163,6 +170,8 @@ export interface LoadInput {
   /** The folder name that `git clone` would choose. */
   readonly repositoryName?: string;
   readonly hasOverlay?: boolean;
+  /** The configured nodes. If absent, any node is accepted. */
+  readonly nodes?: readonly string[];
   readonly deployed?: readonly DeployedStack[];
   readonly nameRecords?: ReadonlyMap<string, NameRecord>;
 }

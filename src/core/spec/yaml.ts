@@ -339,15 +339,15 @@ export function parseDocument(file: string, text: string): ParseResult {
   return { parsed: first, diagnostics };
 }
 
-/** The numbers and booleans in a top-level map as they are written, where YAML loses the spelling: `1.10`, `0022`, `True`. */
-export function findRetypedScalars(text: string, mapKey: string, keys: readonly string[]): Record<string, string> {
+/** The numbers and booleans in the map at `path` as they are written, where YAML loses the spelling: `1.10`, `0022`, `True`. */
+export function findRetypedScalars(text: string, path: Path, keys: readonly string[]): Record<string, string> {
   const spellings = new Map<string, string>();
   for (const doc of parseAllDocuments(text, { merge: false, schema: 'core', logLevel: 'silent' })) {
     const valueAt = (map: Item, key: string): Item => {
       const node = findPair(doc, map, key)?.value as Item;
       return isAlias(node) ? node.resolve(doc) : node;
     };
-    const map = valueAt(doc.contents, mapKey);
+    const map = path.reduce<Item>((parent, key) => valueAt(parent, String(key)), doc.contents);
     for (const key of keys) {
       const node = valueAt(map, key);
       if (isScalar(node) && node.source && node.source !== String(node.value)) spellings.set(key, node.source);

@@ -37,16 +37,16 @@ export function renderDeclaration(stack: LoadedStack, snapshot: FleetSnapshot): 
   };
 }
 
-/** A stack meant for another engine, or for Swarm, must not start on this engine as a Compose project. */
-export function assertLocalCompose({ name, node, runtime, place }: LoadedStack): void {
-  if (node === 'local' && runtime === 'compose') return;
+/** A stack meant for Swarm must not start as a Compose project. */
+export function assertComposeRuntime({ name, runtime, place }: LoadedStack): void {
+  if (runtime === 'compose') return;
   throw new InvalidStack([
     {
       severity: 'error',
       code: 'SPEC_INVALID',
-      summary: `\`${node === 'local' ? `runtime: ${runtime}` : `node: ${node}`}\` is not supported by this version`,
-      detail: 'expected `node: local` and `runtime: compose`',
-      help: 'to manage another engine, run a separate controller with its own branch or repository',
+      summary: `\`runtime: ${runtime}\` is not supported by this version`,
+      detail: 'expected `runtime: compose`',
+      help: 'remove `runtime`',
       place,
       stack: name,
     },

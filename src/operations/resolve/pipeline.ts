@@ -13,6 +13,7 @@ import { findSecretValues, isSecretValue } from '../../core/render/secrets/secre
 import { substituteSecrets } from '../../core/render/secrets/substitute-secrets.ts';
 import { encodeToken, findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { SecretFingerprints } from '../../state/records/resolve.ts';
 import { requireOverlay } from '../overlay/setting.ts';
@@ -39,7 +40,7 @@ export async function runPipeline(
     ...identity,
     stack: stack.name,
     revision: snapshot.revision.commit,
-    project: stack.name,
+    project: getProjectName(stack.name),
     treeDir,
     projectDir: getProjectDir(deps.settings.stateDir, stack),
     // Includes the copies in folders that a restore created.

@@ -8,7 +8,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { recordCreated } from '../runtime/created-records.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
-import { assertLocalCompose } from './declaration.ts';
+import { assertComposeRuntime } from './declaration.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { runPipeline } from './pipeline.ts';
@@ -50,7 +50,7 @@ export class Resolver {
     signal?: AbortSignal,
     { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions = {},
   ): Promise<Resolved> {
-    assertLocalCompose(stack);
+    assertComposeRuntime(stack);
     if (this.#composeVersion === '') {
       // An unreachable or unsupported engine is reported before any stack is resolved for it.
       await this.#deps.engine.info();

@@ -2,6 +2,7 @@
 import { type LoadCache, load } from '../../core/spec/load.ts';
 import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
 import type { Listing } from '../../core/state/listing.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { Revision } from '../../core/state/revision.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { ComposeQueries } from './compose-queries.ts';
@@ -55,6 +56,7 @@ export class FleetReader {
       repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
       hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
+      nodes: [...new Set([LOCAL_NODE, ...(this.#deps.nodePorts?.keys() ?? [])])],
       deployed: listDeployedStacks(this.#deps),
       nameRecords: state.source.nameRecords.entries(),
     };

@@ -6,6 +6,7 @@ import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { getTreeDir } from '../resolve/paths.ts';
 import type { ComposeQueries } from './compose-queries.ts';
 import { listManagedProjects } from './stack-names.ts';
 
@@ -57,6 +58,10 @@ export class RequestReader {
       this.#managedProjects ??= listManagedProjects(this.#deps);
       return JSON.stringify(await this.#managedProjects);
     }
+    if (query.kind === 'project-folder')
+      return (await this.#hostFiles.stat(getTreeDir(this.#deps.settings.stateDir, query.stack)))
+        ? ''
+        : { refused: 'missing' };
     if (query.kind !== 'decrypt') return this.#compose.answer(query);
     const sops = this.#deps.providers?.sopsFiles;
     if (!sops) throw new Fault('SECRET_REFUSED', 'SOPS decryption is not configured');

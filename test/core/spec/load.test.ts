@@ -724,8 +724,8 @@ describe('the fleet document', () => {
         [...loaded.stacks].map(([name, entry]) => [name, [entry.drift, entry.timeoutMs, entry.node, entry.group]]),
       ),
     ).toEqual({
-      blog: ['heal', 3_600_000, 'edge', 'text'],
-      'shop-a': ['warn', 3_600_000, 'edge', 'web'],
+      'blog@edge': ['heal', 3_600_000, 'edge', 'text'],
+      'shop-a@edge': ['warn', 3_600_000, 'edge', 'web'],
     });
     expect(loaded.diagnostics).toMatchObject([
       { severity: 'warning', code: 'GROUP_WITHOUT_STACK', help: expect.stringContaining('`blog`') },

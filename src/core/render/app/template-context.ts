@@ -2,6 +2,7 @@
 import type { AppSpec } from '../../spec/kinds/app.ts';
 import type { LoadedStack } from '../../spec/loaded.ts';
 import { isSecretScheme, type MintPolicy, parseMint, parseRef } from '../../spec/ref.ts';
+import { getProjectName } from '../../state/stack-id.ts';
 import { encodeToken } from '../secrets/token.ts';
 import { renderTemplate, type TemplateResult } from './template.ts';
 
@@ -74,7 +75,7 @@ export function tokenizeSecret(
       scopes:
         scoped === undefined
           ? [`stack/${owner.name}`, ...(owner.group === null ? [] : [`group/${owner.group}` as const]), 'fleet']
-          : [scoped.slice(0, -1) as 'fleet'],
+          : [scoped.slice(0, -1).replace(/@local$/, '') as 'fleet'],
       policy: null,
     });
   return encodeToken(ref);
@@ -139,7 +140,7 @@ export function buildTemplateContext(
         : renderProvidedValues(provider, declaration.interface, stack, fleet, tokenizer, errors, reader, depth);
   }
   return {
-    stack: { name: stack.name, node: stack.node, group: stack.group, replicas: stack.replicas },
+    stack: { name: getProjectName(stack.name), node: stack.node, group: stack.group, replicas: stack.replicas },
     app: { name: app.name, version: spec.version },
     version: app.version,
     vars,
@@ -192,5 +193,6 @@ function renderProvidedValues(
     result[key] =
       tokenizeSecret(rendered.text, `provides.${interfaceName}.${key}`, provider, reader, tokenizer) ?? rendered.text;
   }
-  return { ...result, stack: provider.name, network: `${provider.name}_default` };
+  const project = getProjectName(provider.name);
+  return { ...result, stack: project, network: `${project}_default` };
 }

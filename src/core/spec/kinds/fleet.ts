@@ -1,7 +1,17 @@
-// The schema of fleet.yaml: stack discovery, defaults, variables and groups for the whole repository.
+// The schema of fleet.yaml: stack discovery, defaults, variables, nodes and groups for the whole repository.
 import { type Static, Type } from 'typebox';
 import { documentHeader, Glob, Identifier, mapOf, Name, Plain, strict } from './common.ts';
 import { stackSettingFields } from './stack.ts';
+
+const FleetNode = Type.Object(
+  {
+    folders: Type.Optional(
+      Type.Array(Glob, { maxItems: 100, description: 'globs of the folders whose stacks run on this node' }),
+    ),
+    vars: Type.Optional(mapOf(Identifier, Plain, "variables for the node's stacks; they win over the fleet's `vars`")),
+  },
+  { ...strict, description: 'a map with `folders` or `vars`; the address of a node belongs in windlass.yaml' },
+);
 
 export const Fleet = Type.Object(
   {
@@ -19,6 +29,13 @@ export const Fleet = Type.Object(
       Type.Object(stackSettingFields, { ...strict, description: 'default settings, which each stack can override' }),
     ),
     vars: Type.Optional(mapOf(Identifier, Plain, "variables for all stacks; a stack's own `vars` win")),
+    nodeFolders: Type.Optional(
+      Type.Array(Glob, {
+        maxItems: 100,
+        description: 'globs of the folders that are named after the node that runs their stacks, such as `hosts/*/`',
+      }),
+    ),
+    nodes: Type.Optional(mapOf(Name, FleetNode, 'a map of nodes to their folders and variables')),
     groups: Type.Optional(
       mapOf(
         Name,

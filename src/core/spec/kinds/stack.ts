@@ -17,9 +17,22 @@ import {
 } from './common.ts';
 import { actionDefinition, Hooks } from './hooks.ts';
 
+const StackReference = Type.String({
+  pattern: '^[a-z0-9][a-z0-9_-]{0,62}(?:@[a-z0-9][a-z0-9_-]{0,62})?$',
+  description: 'the name of a stack, or NAME@NODE',
+});
+
 /** The stack settings for which fleet.yaml can provide defaults. */
 export const stackSettingFields = {
   node: Type.Optional(Name),
+  nodes: Type.Optional(
+    Type.Array(Name, {
+      minItems: 1,
+      maxItems: 100,
+      uniqueItems: true,
+      description: 'a list of nodes that each run a copy of the stack, in the order of deployment',
+    }),
+  ),
   runtime: Type.Optional(oneOf(['compose', 'swarm'], { description: '`compose` or `swarm`', default: 'compose' })),
   drift: Type.Optional(oneOf(['heal', 'warn', 'off'], { description: '`heal`, `warn` or `off`', default: 'heal' })),
   healStoppedAfter: Type.Optional(Duration),
@@ -184,10 +197,10 @@ export const Stack = Type.Object(
       }),
     ),
     dependsOn: Type.Optional(
-      Type.Array(Name, { maxItems: 100, description: 'a list of stacks that are deployed before this one' }),
+      Type.Array(StackReference, { maxItems: 100, description: 'a list of stacks that are deployed before this one' }),
     ),
     vars: Type.Optional(mapOf(Identifier, Type.Unknown(), 'values of the variables of the app or Compose project')),
-    integrate: Type.Optional(mapOf(Identifier, Name, 'a map of plugs to their provider stacks')),
+    integrate: Type.Optional(mapOf(Identifier, StackReference, 'a map of plugs to their provider stacks')),
     ports: Type.Optional(mapOf(Service, Type.Array(Port), 'a map of services to additional published ports')),
     replicas: Type.Optional(
       mapOf(

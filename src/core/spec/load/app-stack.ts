@@ -8,7 +8,7 @@ import { didYouMean, formatNameList } from '../suggest.ts';
 import { checkVarValue, isIndirect, resolveVarValue } from '../validate/app-vars.ts';
 import { checkHookActions } from '../validate/check-hooks.ts';
 import type { Apps } from './apps.ts';
-import type { Document, LoadContext } from './context.ts';
+import { type Document, getVariables, type LoadContext, type Variables } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
 import { filterWarnings } from './diagnostics.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
@@ -49,7 +49,10 @@ export function buildAppStack(
       'expected one of the two',
       { help: `remove \`app\`, or ${project.layout.files[0] ?? 'the Compose file'}` },
     );
-    return { ...broken, isNameCertain: declaration.isNameExplicit || name === declaration.defaultName };
+    return {
+      ...broken,
+      isNameCertain: declaration.isNameExplicit || declaration.projectName === declaration.defaultName,
+    };
   }
   for (const key of ['files', 'profiles', 'envFiles'] as const)
     if (doc[key])
@@ -74,7 +77,7 @@ export function buildAppStack(
   const { app, spec } = entry;
   diagnostics.push(...entry.diagnostics);
   if (!app || !spec) return broken;
-  const vars = resolveVars(app.name, spec, document, ctx.fleet, diagnostics);
+  const vars = resolveVars(app.name, spec, document, ctx.listInheritedVars(settings.node), diagnostics);
   diagnostics.push(
     ...checkPlugs(app.name, spec, document),
     ...checkHookActions(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
@@ -115,12 +118,12 @@ export function buildAppStack(
   return { ...declaration, stack, diagnostics };
 }
 
-/** The stack's values win over the fleet's, and those over the app's defaults. Fleet variables that the app does not declare are left out. */
+/** The stack's values win over the inherited ones, and those over the app's defaults. Inherited variables that the app does not declare are left out. */
 function resolveVars(
   appName: string,
   spec: AppSpec,
   document: Document<'Stack'>,
-  fleet: Document<'Fleet'> | null,
+  inherited: readonly Variables[],
   diagnostics: Diagnostic[],
 ): Record<string, unknown> {
   const error = reporter(diagnostics);
@@ -134,12 +137,13 @@ function resolveVars(
         `expected one of ${formatNameList(known)}`,
         didYouMean(key, known),
       );
+  const own = getVariables(document);
   const vars: Record<string, unknown> = {};
   for (const [key, declaration] of Object.entries(spec.vars ?? {})) {
-    const source = [document, fleet].find((candidate) => candidate && Object.hasOwn(candidate.writtenVars, key));
-    const written = source?.writtenVars[key];
+    const source = [...inherited, own].findLast((candidate) => Object.hasOwn(candidate.written, key));
+    const written = source?.written[key];
     const isText = (declaration.type ?? 'string') === 'string';
-    const value = !isText ? source?.value?.vars?.[key] : source && source === fleet ? String(written) : written;
+    const value = !isText ? source?.values[key] : source && source !== own ? String(written) : written;
     vars[key] = resolveVarValue(declaration, value);
     if (declaration.required && vars[key] === null)
       error(
@@ -156,7 +160,7 @@ function resolveVars(
     if (problem)
       error(
         'VAR_INVALID',
-        source.place(['vars', key]),
+        source.place(key),
         problem.summary,
         problem.detail,
         problem.help === undefined ? {} : { help: problem.help },
@@ -168,7 +172,7 @@ function resolveVars(
         summary: `the secret variable \`${key}\` is stored as plaintext in the repository`,
         detail: 'expected `@secret!` or a ref such as ref+vault://NAME',
         help: 'store the value in the vault and reference it here',
-        place: source.place(['vars', key]),
+        place: source.place(key),
       });
   }
   return vars;

@@ -1,5 +1,6 @@
 // Checks the stacks against each other (unique names, known dependencies, no cycles) and orders them.
 import { formatCycle, sortIntoLayers } from '../../plan/layers.ts';
+import { getNodeName, getProjectName } from '../../state/stack-id.ts';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../diagnostic.ts';
 import type { AppSpec } from '../kinds/app.ts';
 import type { LoadedFleet, LoadedStack } from '../loaded.ts';
@@ -7,11 +8,11 @@ import { didYouMean, formatNameList } from '../suggest.ts';
 import type { Path } from '../yaml.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate } from './declaration.ts';
-import type { Aliases } from './names.ts';
+import { fleetInvalid } from './diagnostics.ts';
 
 type Stacks = ReadonlyMap<string, LoadedStack>;
 
-export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[], aliases: Aliases): LoadedFleet {
+export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]): LoadedFleet {
   const fleetError = ctx.diagnostics.find(({ severity }) => severity === 'error');
   const stacks = new Map<string, LoadedStack>();
   const broken = new Map<string, readonly Diagnostic[]>();
@@ -41,10 +42,12 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
   }
 
   const names = new Set(byName.keys());
-  const locate = (stack: LoadedStack, path: Path): Place =>
-    byName.get(stack.name)?.[0].document?.place(path) ?? stack.place;
+  const locate = (stack: LoadedStack, edge: Edge | undefined): Place => {
+    const document = byName.get(stack.name)?.[0].document;
+    return document?.place(edge ? findEdgePath(edge, document.value?.dependsOn ?? []) : []) ?? stack.place;
+  };
   for (const [name, stack] of stacks) {
-    const errors = checkDependencies(stack, names, stacks, (path) => locate(stack, path));
+    const errors = checkDependencies(stack, names, stacks, (edge) => locate(stack, edge));
     if (errors.length > 0) markBroken(name, errors);
   }
   for (const [name, cycle] of orderStacks(stacks).cycles) {
@@ -58,38 +61,43 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
         summary: `the stack depends on itself: ${formatCycle(cycle)}`,
         detail: 'expected `integrate` and `dependsOn` without a cycle',
         help: 'remove one of the dependencies',
-        place: locate(stack, edge?.path ?? []),
+        place: locate(stack, edge),
       },
     ]);
   }
-  checkGroups(ctx, names, aliases);
   return {
     commit: ctx.input.listing.commit,
     stacks,
     broken,
-    diagnostics: sortDiagnostics(ctx.diagnostics),
+    // Each copy of a declaration reports the same problem.
+    diagnostics: sortDiagnostics([...new Map(ctx.diagnostics.map((item) => [JSON.stringify(item), item])).values()]),
     layers: orderStacks(stacks).layers,
   };
 }
 
-const listEdges = (stack: LoadedStack): { provider: string; path: Path; plug?: string }[] => [
+interface Edge {
+  readonly provider: string;
+  readonly path: Path;
+  readonly plug?: string;
+}
+
+const listEdges = (stack: LoadedStack): Edge[] => [
   ...Object.entries(stack.integrate).map(([plug, provider]) => ({ provider, plug, path: ['integrate', plug] })),
   ...stack.dependsOn.map((provider, index) => ({ provider, path: ['dependsOn', index] })),
+  ...(stack.previousCopy ? [{ provider: stack.previousCopy, path: ['nodes'] }] : []),
 ];
+
+/** One entry of `dependsOn` can stand for several copies, which shifts the indexes of those after it. */
+function findEdgePath({ provider, path }: Edge, written: readonly string[]): Path {
+  if (path[0] !== 'dependsOn') return path;
+  const index = written.indexOf(written.includes(provider) ? provider : getProjectName(provider));
+  return index < 0 ? path : ['dependsOn', index];
+}
 
 const orderStacks = (stacks: Stacks): ReturnType<typeof sortIntoLayers> =>
   sortIntoLayers(
     new Map([...stacks].map(([name, stack]) => [name, [...new Set(listEdges(stack).map(({ provider }) => provider))]])),
   );
-
-const fleetInvalid = (place: Place): Diagnostic => ({
-  severity: 'error',
-  code: 'FLEET_INVALID',
-  summary: 'fleet.yaml is invalid, so nothing is changed',
-  detail: 'defaults and discovery are not certain until it can be read',
-  help: 'correct fleet.yaml',
-  place,
-});
 
 function reportDuplicates(duplicates: readonly Candidate[]): Diagnostic[] {
   const files = duplicates.map(({ place }) => place.file).sort();
@@ -110,12 +118,13 @@ function checkDependencies(
   stack: LoadedStack,
   names: ReadonlySet<string>,
   stacks: Stacks,
-  locate: (path: Path) => Place,
+  locate: (edge: Edge) => Place,
 ): Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
-  for (const { plug, provider, path } of listEdges(stack)) {
+  for (const edge of listEdges(stack)) {
+    const { plug, provider } = edge;
     const error = (code: string, summary: string, detail: string, more: { help?: string } = {}) =>
-      diagnostics.push({ severity: 'error', code, summary, detail, ...more, place: locate(path) });
+      diagnostics.push({ severity: 'error', code, summary, detail, ...more, place: locate(edge) });
     if (!names.has(provider)) {
       const known = [...names].filter((name) => name !== stack.name);
       error(
@@ -126,6 +135,13 @@ function checkDependencies(
       );
       continue;
     }
+    if (plug !== undefined && getNodeName(provider) !== stack.node)
+      error(
+        'PROVIDER_ELSEWHERE',
+        `the stack \`${provider}\` is on another node`,
+        `expected both on one engine; \`${stack.name}\` is on \`${stack.node}\``,
+        { help: `run the provider on \`${stack.node}\` too, or use \`dependsOn\` and a published port` },
+      );
     // A broken provider is not an error of this stack, which waits for it at deploy time.
     const other = stacks.get(provider);
     if (!other || plug === undefined || stack.layout.kind !== 'app' || provider === stack.name) continue;
@@ -137,26 +153,6 @@ function checkDependencies(
         `the stack \`${provider}\` does not provide \`${wanted}\``,
         provided.length === 0 ? 'it provides nothing' : `it provides ${formatNameList(provided)}`,
       );
-    if (other.node !== stack.node)
-      error(
-        'PROVIDER_ELSEWHERE',
-        `the stack \`${provider}\` is on another node`,
-        `expected both on one engine; \`${stack.name}\` is on \`${stack.node}\`, \`${provider}\` on \`${other.node}\``,
-      );
   }
   return diagnostics;
-}
-
-function checkGroups(ctx: LoadContext, names: ReadonlySet<string>, aliases: Aliases): void {
-  for (const [group, globs] of Object.entries(ctx.fleet?.value?.groups ?? {}))
-    for (const glob of globs)
-      if (!/[*?]/.test(glob) && !names.has(glob) && !aliases.has(glob))
-        ctx.diagnostics.push({
-          severity: 'warning',
-          code: 'GROUP_WITHOUT_STACK',
-          summary: `the group \`${group}\` lists the unknown stack \`${glob}\``,
-          detail: `expected one of ${formatNameList([...names])}`,
-          ...didYouMean(glob, names),
-          place: { file: 'fleet.yaml', line: 0, column: 0 },
-        });
 }

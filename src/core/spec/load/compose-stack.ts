@@ -11,7 +11,7 @@ import type { Project } from './compose/project.ts';
 import type { Document, LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
 import { filterWarnings } from './diagnostics.ts';
-import { STACK_NAME } from './file-names.ts';
+import { STACK_NAME, toStackId } from './file-names.ts';
 import { checkSettings, digestSource, type StackSettings } from './settings.ts';
 
 const getJobName = ({ file }: Document<'Job'>): string => basename(file).slice(0, -'.job.yaml'.length);
@@ -22,19 +22,20 @@ export function buildComposeStack(
   project: Project,
   settings: StackSettings,
 ): Candidate {
-  const { name, place, document } = declaration;
+  const { name, projectName, node, place, document } = declaration;
   const { layout } = project;
   const diagnostics = [...declaration.diagnostics, ...project.diagnostics];
-  if (!STACK_NAME.test(name)) {
+  if (!STACK_NAME.test(projectName)) {
     diagnostics.push({
       severity: 'error',
       code: 'NAME_INVALID',
-      summary: `${JSON.stringify(name)} is not a valid stack name`,
+      summary: `${JSON.stringify(projectName)} is not a valid stack name`,
       detail: 'expected lower-case letters, digits, `-` and `_`, at most 63, starting with a letter or digit',
       help: 'rename the folder, or write `name:` at the top of the Compose file',
       place,
     });
-    return { ...declaration, name: name || layout.directory || 'root', stack: null, diagnostics };
+    const fallback = toStackId(layout.directory || 'root', node);
+    return { ...declaration, name: projectName === '' ? fallback : name, stack: null, diagnostics };
   }
   const doc = document?.value;
   const jobs = new Map<string, Job>();
@@ -53,7 +54,7 @@ export function buildComposeStack(
       ...checkSettings(doc, document),
       ...checkAgainstProject(ctx, doc, document, project),
     );
-  const vars = { ...project.environment, ...ctx.fleet?.writtenVars, ...document?.writtenVars };
+  const vars = { ...project.environment, ...ctx.mergeVars(node, document) };
   const sourceDigest = digestSource([
     'compose',
     name,

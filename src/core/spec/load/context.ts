@@ -1,10 +1,11 @@
 // The state that all steps of one load share, and cached access to Windlass's own documents.
 
-import type { Diagnostic } from '../diagnostic.ts';
+import { getProjectName } from '../../state/stack-id.ts';
+import type { Diagnostic, Place } from '../diagnostic.ts';
 import type { Kind } from '../kinds/registry.ts';
 import type { LoadInput, Text } from '../loaded.ts';
 import { type Checked, checkText } from '../validate/check-document.ts';
-import { findRetypedScalars } from '../yaml.ts';
+import { findRetypedScalars, type Path } from '../yaml.ts';
 import { type Reading, readText } from './batch-reads.ts';
 import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from './diagnostics.ts';
 import { Tree } from './tree.ts';
@@ -25,6 +26,14 @@ export interface Document<K extends Kind> extends Checked<K> {
   readonly writtenVars: Readonly<Record<string, unknown>>;
 }
 
+/** The `vars` of a stack, a node or the fleet. */
+export interface Variables {
+  readonly values: Readonly<Record<string, unknown>>;
+  /** Like `values`, with the source text for every value that YAML would change, such as `1.10`. */
+  readonly written: Readonly<Record<string, unknown>>;
+  place(name: string): Place;
+}
+
 export class LoadContext {
   readonly input: LoadInput;
   readonly tree: Tree;
@@ -33,6 +42,7 @@ export class LoadContext {
   /** Compose files that have the path of a Stack document. */
   readonly composeFilesAtStackPaths = new Set<string>();
   fleet: Document<'Fleet'> | null = null;
+  readonly #inheritedVars = new Map<string, readonly Variables[]>();
   readonly #cache: LoadCache;
   readonly #usedKeys = new Set<string>();
 
@@ -44,6 +54,36 @@ export class LoadContext {
 
   isDeployed(name: string): boolean {
     return this.input.deployed?.some((stack) => stack.name === name) ?? false;
+  }
+
+  /** Whether a project of this name is deployed on any node. */
+  isProjectDeployed(name: string): boolean {
+    return this.input.deployed?.some((stack) => getProjectName(stack.name) === name) ?? false;
+  }
+
+  /** The variables that fleet.yaml gives to the stacks of a node: the fleet's, then the node's. Later ones win. */
+  listInheritedVars(node: string): readonly Variables[] {
+    const { fleet } = this;
+    if (!fleet?.value) return [];
+    const known = this.#inheritedVars.get(node);
+    if (known) return known;
+    const path = ['nodes', node, 'vars'];
+    const values = fleet.value.nodes?.[node]?.vars ?? {};
+    const inherited: Variables[] = [
+      getVariables(fleet),
+      {
+        values,
+        written: readWrittenVars(fleet.text ?? '', path, values),
+        place: (name) => fleet.place([...path, name]),
+      },
+    ];
+    this.#inheritedVars.set(node, inherited);
+    return inherited;
+  }
+
+  /** The variables of a plain Compose project on a node. */
+  mergeVars(node: string, document: Document<'Stack'> | null): Record<string, unknown> {
+    return Object.assign({}, ...this.listInheritedVars(node).map(({ written }) => written), document?.writtenVars);
   }
 
   getCached<T>(key: string): T | undefined {
@@ -75,10 +115,19 @@ export class LoadContext {
     if (encrypted) return { ...unread, diagnostics: [encrypted] };
     const checked = checkText(kind, file, text);
     const vars = (checked.value as { vars?: Record<string, unknown> } | null)?.vars ?? {};
-    const typed = Object.keys(vars).filter((name) => ['number', 'boolean'].includes(typeof vars[name]));
-    const writtenVars = typed.length === 0 ? vars : { ...vars, ...findRetypedScalars(text, 'vars', typed) };
-    const document = { ...checked, file, text, writtenVars };
+    const document = { ...checked, file, text, writtenVars: readWrittenVars(text, ['vars'], vars) };
     this.#cache.set(key, document);
     return document;
   }
+}
+
+export const getVariables = (document: Document<'Stack'> | Document<'Fleet'>): Variables => ({
+  values: document.value?.vars ?? {},
+  written: document.writtenVars,
+  place: (name) => document.place(['vars', name]),
+});
+
+function readWrittenVars(text: string, path: Path, vars: Variables['values']): Variables['written'] {
+  const typed = Object.keys(vars).filter((name) => ['number', 'boolean'].includes(typeof vars[name]));
+  return typed.length === 0 ? vars : { ...vars, ...findRetypedScalars(text, path, typed) };
 }

@@ -6,7 +6,8 @@ import type { Reading } from './batch-reads.ts';
 import { type PlacedPath, type Project, readProject } from './compose/project.ts';
 import type { Document, LoadContext } from './context.ts';
 import { wholeFile } from './diagnostics.ts';
-import { guessYamlPaths, STACK_NAME } from './file-names.ts';
+import { guessYamlPaths, STACK_NAME, toStackId } from './file-names.ts';
+import { type NodeSelection, selectNodes } from './node-selection.ts';
 
 export interface Site {
   readonly document: Document<'Stack'> | null;
@@ -15,8 +16,10 @@ export interface Site {
   readonly defaultName: string;
 }
 
-export interface Declaration extends Site {
+export interface Declaration extends Site, NodeSelection {
+  /** The stack's ID. */
   readonly name: string;
+  readonly projectName: string;
   /** The Stack document sets `name`. */
   readonly isNameExplicit: boolean;
   readonly isNameCertain: boolean;
@@ -33,8 +36,16 @@ export interface Candidate extends Pick<Declaration, 'name' | 'isNameCertain' | 
   readonly stack: LoadedStack | null;
 }
 
-/** Returns nothing if there is neither a document nor a project. */
+/** Returns one declaration per node, or nothing if there is neither a document nor a project. */
 export function* readDeclaration(ctx: LoadContext, site: Site): Reading<Declaration[]> {
+  const copies: Declaration[] = [];
+  for (const selection of selectNodes(ctx, site.document, site.folder ?? 'stacks'))
+    copies.push(...(yield* readCopy(ctx, site, selection)));
+  return copies;
+}
+
+/** The project is read for each node, because a node's variables can select its files, profiles and name. */
+function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Reading<Declaration[]> {
   const { document, defaultName } = site;
   const spec = document?.value;
   const diagnostics = [...(document?.diagnostics ?? [])];
@@ -53,7 +64,7 @@ export function* readDeclaration(ctx: LoadContext, site: Site): Reading<Declarat
           defaultName,
           name: explicitName,
           place: wholeFile(document?.file ?? ctx.fleet?.file ?? join(folder, '.env')),
-          vars: isApp ? {} : { ...ctx.fleet?.writtenVars, ...document?.writtenVars },
+          vars: isApp ? {} : ctx.mergeVars(selection.node, document),
           ...(isApp ? {} : { files, envFiles, profiles: spec?.profiles }),
         });
   if (!document && !project) return [];
@@ -68,17 +79,20 @@ export function* readDeclaration(ctx: LoadContext, site: Site): Reading<Declarat
     : [];
   const jobFolders =
     spec?.hooks && project ? [project.layout.directory, ...(files && folder !== null ? [folder] : [])] : [];
+  const projectName = explicitName ?? project?.name ?? defaultName;
   return [
     {
       ...site,
-      name: explicitName ?? project?.name ?? defaultName,
+      ...selection,
+      name: toStackId(projectName, selection.node),
+      projectName,
       isNameExplicit: explicitName !== undefined,
       isNameCertain: explicitName !== undefined || (!hidesName && (project?.isNameCertain ?? true)),
       place: { file: document?.file ?? project?.layout.files[0] ?? join(base, 'compose.yaml'), line: 1, column: 1 },
       project,
       listedFiles: files?.map(({ path }) => path) ?? guessedFiles,
       jobs: yield* readJobs(ctx, jobFolders),
-      diagnostics,
+      diagnostics: [...diagnostics, ...selection.diagnostics],
     },
   ];
 }

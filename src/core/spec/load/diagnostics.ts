@@ -47,3 +47,12 @@ export function unreadableFileDiagnostic(file: string, text: Exclude<Text, strin
     place: wholeFile(file),
   };
 }
+
+export const fleetInvalid = (place: Place): Diagnostic => ({
+  severity: 'error',
+  code: 'FLEET_INVALID',
+  summary: 'fleet.yaml is invalid, so nothing is changed',
+  detail: 'defaults and discovery are not certain until it can be read',
+  help: 'correct fleet.yaml',
+  place,
+});

@@ -1,5 +1,6 @@
 // Finds the places in a commit that declare a stack.
 
+import { getProjectName } from '../../state/stack-id.ts';
 import { matchGlobs } from '../glob.ts';
 import { basename, dirname, join } from '../repository-path.ts';
 import { parseDocuments } from '../yaml.ts';
@@ -8,12 +9,19 @@ import type { Document, LoadContext } from './context.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
 import { findComposeFile, findStackFile, normaliseName, STACK_NAME } from './file-names.ts';
 import { followLinks } from './links.ts';
+import { findNodeFolder } from './node-selection.ts';
 import { reportSkipped } from './skipped.ts';
 
 const DEFAULT_DISCOVER = ['.', '*/', 'stacks/*/', 'services/*/', 'apps/*/'] as const;
 
-export const isDiscovered = (ctx: LoadContext, folder: string): boolean =>
-  matchGlobs(ctx.fleet?.value?.discover ?? DEFAULT_DISCOVER, folder);
+/** Without `discover`, the default folders are searched in the root and in each node folder. */
+export function isDiscovered(ctx: LoadContext, folder: string): boolean {
+  const fleet = ctx.fleet?.value;
+  if (fleet?.discover) return matchGlobs(fleet.discover, folder);
+  if (matchGlobs(DEFAULT_DISCOVER, folder)) return true;
+  const root = fleet ? findNodeFolder(fleet, folder)?.folder : undefined;
+  return root !== undefined && matchGlobs(DEFAULT_DISCOVER, folder.slice(root.length));
+}
 
 export const isStackFolder = (folder: string): boolean => /^stacks\/[^/.][^/]*$/.test(folder);
 
@@ -79,10 +87,9 @@ function defaultRootName({ fleet, input }: LoadContext): string {
 function isComposeFile(ctx: LoadContext, { text }: Document<'Stack'>, name: string): boolean {
   if (text === null || text.includes('windlass/v') || !/^(?:services|include)\s*:/m.test(text)) return false;
   // If it has replaced the document of a deployed app, skipping it would prune that stack.
-  const directory = ctx.input.deployed?.find((stack) => stack.name === name)?.directory;
-  const isApp =
-    directory?.startsWith('apps/') && (!ctx.tree.hasFolder(directory) || ctx.tree.entry(`${directory}/app.yaml`));
-  return !isApp;
+  const isApp = (directory: string): boolean =>
+    directory.startsWith('apps/') && (!ctx.tree.hasFolder(directory) || !!ctx.tree.entry(`${directory}/app.yaml`));
+  return !ctx.input.deployed?.some((stack) => getProjectName(stack.name) === name && isApp(stack.directory));
 }
 
 /** Other tools also use the name `stack.yaml`. A file that cannot be parsed counts as ours wherever ignoring it would change a stack. */
@@ -103,7 +110,7 @@ function* isStackDocument(ctx: LoadContext, document: Document<'Stack'>, name: s
   }
   if (text?.includes('windlass/v')) return true;
   if (text !== null && parseDocuments(document.file, text).diagnostics.length === 0) return false;
-  if (findComposeFile(ctx.tree, dirname(document.file)) !== null || ctx.isDeployed(name)) return true;
+  if (findComposeFile(ctx.tree, dirname(document.file)) !== null || ctx.isProjectDeployed(name)) return true;
   if (
     ctx.tree.entry(join(dirname(document.file), '.env')) ||
     ctx.input.deployed?.some(({ directory }) => directory === dirname(document.file))

@@ -1,4 +1,5 @@
 // The default names of files and projects.
+import { formatStackId } from '../../state/stack-id.ts';
 import { join } from '../repository-path.ts';
 import type { Tree } from './tree.ts';
 
@@ -12,6 +13,9 @@ export const OVERRIDE_FILES = [
 ] as const;
 
 export const STACK_NAME = /^[a-z0-9][a-z0-9_-]{0,62}$/;
+
+/** The name may be invalid, and an `@` in it must not be taken for a node. */
+export const toStackId = (name: string, node: string): string => formatStackId(name.replaceAll('@', '?'), node);
 
 export const findTracked = (tree: Tree, folder: string, names: readonly string[]): string[] =>
   names.map((name) => join(folder, name)).filter((path) => tree.entry(path));

@@ -1,15 +1,18 @@
-// Stacks that may exist where the loader cannot see: in a submodule, behind a link, or behind a missing host file.
-// They are reported as broken, so that they are never pruned.
+// Stacks that may exist where the loader cannot see: in a submodule, behind a link, behind a missing host file, or behind an
+// invalid fleet.yaml. They are reported as broken, so that they are never pruned.
+import { LOCAL_NODE } from '../../state/placement.ts';
+import { getNodeName, getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import type { DeployedStack } from '../loaded.ts';
 import { basename, dirname } from '../repository-path.ts';
 import type { Reading } from './batch-reads.ts';
 import type { LoadContext } from './context.ts';
 import type { Candidate, Declaration } from './declaration.ts';
-import { wholeFile } from './diagnostics.ts';
+import { fleetInvalid, wholeFile } from './diagnostics.ts';
 import { isDiscovered, isStackFolder } from './discover.ts';
-import { findComposeFile, normaliseName } from './file-names.ts';
+import { findComposeFile, normaliseName, toStackId } from './file-names.ts';
 import { findLinkOrSubmodule, followLinks } from './links.ts';
+import { selectNodes } from './node-selection.ts';
 import { reportSkipped } from './skipped.ts';
 
 const HELP = 'commit its files as a regular folder of this repository';
@@ -29,11 +32,14 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
     place: wholeFile(path),
   });
 
+  const fleetError = ctx.diagnostics.find(({ severity }) => severity === 'error');
   for (const stack of ctx.input.deployed ?? []) {
     if (declared.has(stack.name)) continue;
     const path = findObstacle(ctx, stack);
     const diagnostic = path === null ? checkHostSelection(ctx, stack, declarations) : refuse(stack.name, path);
     if (diagnostic) hidden.set(stack.name, diagnostic);
+    else if (fleetError && !stack.isFromArchive && getNodeName(stack.name) !== LOCAL_NODE)
+      hidden.set(stack.name, fleetInvalid(fleetError.place ?? wholeFile('fleet.yaml')));
   }
 
   const reported = new Set([...hidden.values()].map(({ place }) => place?.file));
@@ -51,9 +57,11 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
           : findComposeFile(tree, real) !== null || (isParent && tree.hasFolder(real));
       if (!mayHoldStacks) continue;
     }
-    const name = normaliseName(basename(path));
+    const projectName = normaliseName(basename(path));
+    const name = toStackId(projectName, selectNodes(ctx, null, path)[0]?.node ?? LOCAL_NODE);
     const isMeantAsStack = isStackFolder(path) || globs.includes(path) || globs.includes(`${path}/`);
-    if (mode === '160000' && isMeantAsStack && name !== '' && !declared.has(name)) hidden.set(name, refuse(name, path));
+    if (mode === '160000' && isMeantAsStack && projectName !== '' && !declared.has(name))
+      hidden.set(name, refuse(name, path));
     else reportSkipped(ctx, path, `it is ${describeEntry(path)}`, `if it holds a stack, ${HELP}`);
   }
   return [...hidden].map(([name, diagnostic]) => ({
@@ -67,7 +75,8 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
 }
 
 /** The link or submodule that replaced a folder in which the stack may be declared. */
-function findObstacle({ tree }: LoadContext, { name, directory }: DeployedStack): string | null {
+function findObstacle({ tree }: LoadContext, { name: id, directory }: DeployedStack): string | null {
+  const name = getProjectName(id);
   const namedFolders = basename(directory) === name ? [] : [`services/${name}`, `apps/${name}`, name];
   for (const folder of [directory, `stacks/${name}`, ...namedFolders]) {
     const path = findLinkOrSubmodule(tree, folder);
@@ -82,7 +91,13 @@ function checkHostSelection(
   declarations: readonly Declaration[],
 ): Diagnostic | null {
   for (const { names, hostSelectedFile: file } of ctx.input.nameRecords?.values() ?? []) {
-    if (file === undefined || !names.includes(name) || dirname(file) !== directory || !ctx.tree.entry(file)) continue;
+    if (
+      file === undefined ||
+      !names.includes(getProjectName(name)) ||
+      dirname(file) !== directory ||
+      !ctx.tree.entry(file)
+    )
+      continue;
     if (declarations.some(({ project }) => project?.layout.files.includes(file))) continue;
     return {
       severity: 'error',

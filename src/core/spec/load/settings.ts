@@ -4,13 +4,11 @@ import { createHash } from 'node:crypto';
 import { validateSchedule } from '../../status/schedule.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import { parseDuration } from '../duration.ts';
-import { matchGlob } from '../glob.ts';
 import { checkBackupSchedules } from '../kinds/backup.ts';
 import type { Fleet } from '../kinds/fleet.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
 import type { Checked } from '../validate/check-document.ts';
-import type { Aliases } from './names.ts';
 
 /** Raise this when the same input is read differently. */
 const DIGEST_VERSION = 1;
@@ -23,6 +21,7 @@ export type StackSettings = Pick<
   | 'ports'
   | 'replicas'
   | 'node'
+  | 'previousCopy'
   | 'runtime'
   | 'suspend'
   | 'drift'
@@ -37,24 +36,18 @@ export type StackSettings = Pick<
   | 'backup'
 >;
 
-export function resolveSettings(name: string, doc: Stack | null, fleet: Fleet | null, aliases: Aliases): StackSettings {
-  const canonical = (stack: string): string => aliases.get(stack) ?? stack;
+/** The settings that do not depend on the node or on other stacks. */
+export function resolveSettings(
+  doc: Stack | null,
+  fleet: Fleet | null,
+): Omit<StackSettings, 'group' | 'integrate' | 'dependsOn' | 'node'> {
   const defaults = fleet?.defaults ?? {};
   const setting = <K extends keyof NonNullable<Fleet['defaults']>>(key: K) => doc?.[key] ?? defaults[key];
-  const groups = Object.entries(fleet?.groups ?? {});
-  const group =
-    doc?.group ?? groups.find(([, globs]) => globs.some((glob) => matchGlob(canonical(glob), name)))?.[0] ?? null;
   const timeout = setting('timeout');
   const imageSchedule = setting('imageUpdates')?.schedule;
   return {
-    group,
-    integrate: Object.fromEntries(
-      Object.entries(doc?.integrate ?? {}).map(([plug, provider]) => [plug, canonical(provider)]),
-    ),
-    dependsOn: doc?.dependsOn?.map(canonical) ?? [],
     ports: doc?.ports ?? {},
     replicas: doc?.replicas ?? {},
-    node: setting('node') ?? 'local',
     runtime: setting('runtime') ?? 'compose',
     suspend: doc?.suspend
       ? { reason: doc.suspend.reason, untilMs: doc.suspend.until === undefined ? 0 : Date.parse(doc.suspend.until) }

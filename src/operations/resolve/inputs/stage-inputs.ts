@@ -9,6 +9,7 @@ import type { Place } from '../../../core/spec/diagnostic.ts';
 import { isRemote } from '../../../core/spec/load/compose/scan.ts';
 import { dirname, resolvePath } from '../../../core/spec/repository-path.ts';
 import { type Parsed, type Path, parseDocuments } from '../../../core/spec/yaml.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import { ComposeQueries } from '../../source/compose-queries.ts';
 import type { Declaration } from '../declaration.ts';
 import { getProjectPath } from '../paths.ts';
@@ -87,7 +88,7 @@ class InputWalker {
     );
     const dotenv = { path: join(base, '.env'), place, isOptional: true };
     const lookup = await this.#loadVariables(envFiles ?? [dotenv], (name) => variables.get(name));
-    variables.set('COMPOSE_PROJECT_NAME', stack.name);
+    variables.set('COMPOSE_PROJECT_NAME', getProjectName(stack.name));
     await this.#visitProject(documents, { base, lookup }, layout?.files ?? []);
 
     const profiles = layout?.profiles.length

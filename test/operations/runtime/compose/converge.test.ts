@@ -37,7 +37,8 @@ describe('one apply', () => {
     return hasParent && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
   }
 
-  it.each(['node: edge-1', 'runtime: swarm'])('refuses a stack with %s', async (line) => {
+  it('refuses a Swarm stack', async () => {
+    const line = 'runtime: swarm';
     sim = new SimEnvironment();
     sim.source.push({
       [FILE]: `services: { web: { ${image} } }`,
