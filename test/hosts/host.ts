@@ -19,7 +19,7 @@ export type Transport = 'ssh' | 'tls' | 'unix';
 
 export interface NodeSettings {
   readonly host: string;
-  readonly identityFile?: string;
+  readonly sshKeyFile?: string;
   readonly knownHostsFile?: string;
   readonly tlsDirectory?: string;
 }
@@ -56,7 +56,7 @@ export class Host {
     if (transport === 'tls') return { host: `tcp://127.0.0.1:${this.link.tlsPort}`, tlsDirectory: this.clientFolder };
     return {
       host: `ssh://root@127.0.0.1:${this.link.sshPort}`,
-      identityFile: join(this.clientFolder, 'id_ed25519'),
+      sshKeyFile: join(this.clientFolder, 'id_ed25519'),
       knownHostsFile: join(this.clientFolder, 'known_hosts'),
     };
   }
