@@ -3,7 +3,8 @@ import { Fault } from '../../core/fault.ts';
 import type { Scope } from '../../ports/vault.ts';
 
 const KEY = /^[A-Za-z0-9_][A-Za-z0-9_./-]{0,199}$/;
-const SCOPE = /^(fleet|(stack|group)\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})$/;
+const NAME = '[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}';
+const SCOPE = new RegExp(`^(?:fleet|group/${NAME}|stack/${NAME}(?:@${NAME})?)$`);
 
 export function checkKey(key: string): void {
   if (!KEY.test(key) || key.split('/').some((part) => /^\.{0,2}$/.test(part)))
@@ -17,6 +18,6 @@ export function checkScope(scope: Scope): void {
   if (!SCOPE.test(scope))
     throw new Fault(
       'USAGE',
-      `invalid scope ${JSON.stringify(scope.slice(0, 80))}: expected stack/NAME, group/NAME or fleet`,
+      `invalid scope ${JSON.stringify(scope.slice(0, 80))}: expected stack/NAME, stack/NAME@NODE, group/NAME or fleet`,
     );
 }

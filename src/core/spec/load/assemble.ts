@@ -131,7 +131,7 @@ function checkDependencies(
         'PROVIDER_UNKNOWN',
         `unknown stack \`${provider}\``,
         `expected one of ${formatNameList(known)}`,
-        didYouMean(provider, known),
+        didYouMean(provider, provider.includes('@') ? known : known.map(getProjectName)),
       );
       continue;
     }

@@ -66,7 +66,7 @@ export class StackReferences {
             code: 'GROUP_WITHOUT_STACK',
             summary: `the group \`${group}\` lists the unknown stack \`${member}\``,
             detail: `expected one of ${formatNameList(names)}`,
-            ...didYouMean(member, names),
+            ...didYouMean(member, member.includes('@') ? names : names.map(getProjectName)),
             place: { file: 'fleet.yaml', line: 0, column: 0 },
           }),
         ),
