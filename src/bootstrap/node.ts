@@ -4,15 +4,13 @@ import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
 import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
 import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
-import { LocalHostFiles } from '../adapters/files/host-files.ts';
-import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
-import { ProjectFolders } from '../adapters/files/project-folder.ts';
 import { openPayloads } from '../adapters/payload/payloads.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { OWNER } from './lease-owner.ts';
+import { openNodeFiles } from './node-files.ts';
 import type { DependencyOptions } from './options.ts';
 
 export interface OpenNode {
@@ -30,6 +28,7 @@ export function openNode(
   clock: Clock,
 ): OpenNode {
   const engine = openDockerEngine({ host, run, clock, redact: (text) => redactor.redact(text) });
+  const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
   const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, owner: OWNER });
@@ -39,17 +38,13 @@ export function openNode(
       engine: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
       jobs,
       payloads,
-      plaintextFiles: localPlaintextFiles,
-      files: new ProjectFolders(directories.state),
-      hostFiles: new LocalHostFiles(directories.overlay, [
-        ...(options.envFileDirectories ?? []),
-        ...(options.secrets?.directory ? [options.secrets.directory] : []),
-      ]),
+      ...nodeFiles.ports,
     },
     checkSharedPaths,
     async close() {
       jobs.close();
       payloads.close();
+      await nodeFiles.close();
       await engine.close();
     },
   };

@@ -128,6 +128,10 @@ export const FAULTS = {
   HISTORY_REWRITTEN: { retry: 'manual', help: 'check who rewrote the branch, then run `windlass trust accept TIP`' },
   TREE_REFUSED: { retry: 'manual', help: 'rename or remove the file named above' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
+  HELPER_IMAGE_UNAVAILABLE: {
+    retry: 'retry',
+    help: 'pull an image with GNU tar, coreutils and findutils on the node, such as debian:stable-slim, and name it in `nodes.NAME.helperImage` in windlass.yaml',
+  },
   PATH_NOT_SHARED: {
     retry: 'manual',
     help: 'bind-mount a host directory at the same path in the container (`-v DIR:DIR`) and name it with --state or --overlay; if the current directory holds data, copy it there before you remove the container',

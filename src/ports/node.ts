@@ -15,4 +15,9 @@ export interface NodePorts {
   readonly jobs: JobRunner;
   /** Reads and writes volumes as streams. Null if volumes are not accessible. */
   readonly payloads: Payloads | null;
+  /**
+   * Whether the engine resolves bind sources in the controller's file system. If not, this host's files, disks and
+   * ports say nothing about the node. The result is cached. Throws the engine's error if it cannot tell.
+   */
+  readonly sharesFileSystem: () => Promise<boolean>;
 }

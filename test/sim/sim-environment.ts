@@ -65,6 +65,7 @@ export class SimEnvironment {
       engine: openSimContainerEngine(world),
       jobs: openSimJobRunner(world),
       payloads: null,
+      sharesFileSystem: async () => true,
     };
   }
 

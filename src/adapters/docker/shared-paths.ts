@@ -24,7 +24,9 @@ export function createSharedPathCheck(host: EngineHost, directories: SharedDirec
     if (!isNeeded) return;
     const client = openApiClient(host, LIMITS);
     try {
-      if (await isEngineLocal(client)) await assertSharedDirectories(client, directories);
+      // Files are delivered to an engine on another host.
+      if ((await isOwnContainerEngine(client)) || !(await differsOnEngine(client, directories.state)))
+        await assertSharedDirectories(client, directories);
       isNeeded = false;
     } finally {
       client.close();
@@ -36,12 +38,12 @@ function isInContainer(): boolean {
   return existsSync('/.dockerenv') || existsSync('/run/.containerenv') || 'KUBERNETES_SERVICE_HOST' in process.env;
 }
 
-/** A remote engine never shares our files. A TCP address is local if it is a proxy for the engine that runs us. */
-async function isEngineLocal(client: ApiClient): Promise<boolean> {
-  if (client.host.url.startsWith('unix:')) return true;
+/** Whether this process runs in a container of this engine. The address may be that of a proxy or of a forwarder. */
+export async function isOwnContainerEngine(client: ApiClient): Promise<boolean> {
+  if (!isInContainer()) return false;
   const mounts = await readFile('/proc/self/mountinfo', 'utf8');
   const id = /\/([0-9a-f]{64})\/hostname \/etc\/hostname /.exec(mounts)?.[1];
-  if (id === undefined) return false;
+  if (id === undefined) return /^unix:\/\/(\/var)?\/run\/docker\.sock$/.test(client.host.url);
   return (await client.send({ method: 'GET', path: `/containers/${id}/json`, accept: [404] })).status === 200;
 }
 
@@ -75,8 +77,14 @@ async function differsOnEngine(client: ApiClient, directory: string): Promise<bo
   }
 }
 
+const isAnyMissingOnEngine = async (client: ApiClient, paths: readonly string[]): Promise<boolean> =>
+  (await probeBindSources(client, paths)) === 'missing';
+
 /** The engine validates bind sources before it looks up the image, so this needs no image and creates nothing. */
-async function isAnyMissingOnEngine(client: ApiClient, paths: readonly string[]): Promise<boolean> {
+export async function probeBindSources(
+  client: ApiClient,
+  paths: readonly string[],
+): Promise<'missing' | 'forbidden' | 'other'> {
   const mounts = paths.map((path, index) => ({ Type: 'bind', Source: path, Target: `/${index}`, ReadOnly: true }));
   const { status, body } = await client.send({
     method: 'POST',
@@ -84,5 +92,6 @@ async function isAnyMissingOnEngine(client: ApiClient, paths: readonly string[])
     body: { Image: NONEXISTENT_IMAGE, HostConfig: { Mounts: mounts } },
     accept: [400, 403, 404],
   });
-  return status === 400 && body.includes('bind source path does not exist');
+  if (status === 403) return 'forbidden';
+  return status === 400 && body.includes('bind source path does not exist') ? 'missing' : 'other';
 }

@@ -45,6 +45,7 @@ export const FAULT_REASONS = {
   NOT_VERIFIED: 'NotVerified',
   HISTORY_REWRITTEN: 'HistoryRewritten',
   TREE_REFUSED: 'InvalidSpec',
+  HELPER_IMAGE_UNAVAILABLE: 'Failed',
   PATH_NOT_SHARED: 'Failed',
   FILES_FAILED: 'Failed',
   STATE_CORRUPT: 'Failed',

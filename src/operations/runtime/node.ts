@@ -15,7 +15,7 @@ export interface Node extends NodePorts {
 }
 
 export function createNode(name: string, deps: Dependencies): Node {
-  const { engine, files, plaintextFiles, hostFiles, jobs, payloads } = deps;
+  const { engine, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem } = deps;
   const observer = new EngineObserver(engine);
   const runtimes = new Map([...RUNTIMES].map(([kind, Runtime]) => [kind, new Runtime(deps, observer)]));
   function runtime(kind: RuntimeKind = DEFAULT_RUNTIME): StackRuntime {
@@ -23,7 +23,7 @@ export function createNode(name: string, deps: Dependencies): Node {
     if (!found) throw createUnsupportedRuntimeFault(kind);
     return found;
   }
-  return { name, engine, files, plaintextFiles, hostFiles, jobs, payloads, observer, runtime };
+  return { name, engine, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem, observer, runtime };
 }
 
 /** Declarations are validated earlier, so only a record that another version stored can cause this error. */

@@ -1,0 +1,85 @@
+// Builds the helper image from the controller's own GNU programs and their libraries, so that it needs no registry.
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { dirname, isAbsolute, join } from 'node:path';
+import type { Programs } from '../../process/run.ts';
+import { packTar, type TarEntry } from './tar-format.ts';
+
+/** The programs that a helper container may run. */
+export const HELPER_PROGRAMS = [
+  ...['tar', 'find', 'xargs', 'cat', 'chmod', 'chown', 'cp', 'dd', 'df', 'du', 'env', 'ln', 'mkdir', 'mv'],
+  ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'stat', 'sync', 'test', 'timeout'],
+] as const;
+
+/** Docker's name for the controller's CPU architecture. */
+export const OWN_ARCHITECTURE: string =
+  { x64: 'amd64', ia32: '386', ppc64: 'ppc64le' }[process.arch as string] ?? process.arch;
+
+const REPOSITORY = 'windlass-helper';
+const RUN_TIMEOUT_MS = 30_000;
+
+export interface ImageArchive {
+  /** The tag is derived from the content. */
+  readonly name: string;
+  /** The input of `docker load`. The image ID depends only on the content, so concurrent loads give one image. */
+  pack(): Buffer;
+}
+
+/** Throws an Error whose message names what the controller lacks. */
+export async function buildImageArchive(run: Programs['run']): Promise<ImageArchive> {
+  if (process.platform !== 'linux') throw new Error('the controller does not run Linux');
+  const programs = new Map<string, string>(HELPER_PROGRAMS.map((name) => [name, findProgram(name)]));
+  const readOutput = (program: string, args: readonly string[]): Promise<string> =>
+    run({
+      program,
+      args,
+      cwd: '/',
+      env: { LC_ALL: 'C', PATH: '/usr/bin:/bin' },
+      deadlineMs: RUN_TIMEOUT_MS,
+      signal: AbortSignal.timeout(RUN_TIMEOUT_MS),
+    }).then(({ stdout }) => stdout);
+  for (const name of ['tar', 'find', 'cp'])
+    if (!(await readOutput(programs.get(name)!, ['--version'])).includes('(GNU '))
+      throw new Error(`the controller's \`${name}\` is not the GNU version`);
+  const linked = await readOutput(findProgram('ldd'), [...programs.values()]);
+  const libraries = [
+    ...new Set([...linked.matchAll(/^\s+(?:\S+ => )?(\/\S+) \(0x/gm)].map((match) => match[1]!)),
+  ].sort();
+  const layer = packTar(
+    await Promise.all([
+      ...[...programs].map(([name, path]) => readEntry(path, `/usr/bin/${name}`)),
+      ...libraries.map((path) => readEntry(path, path)),
+    ]),
+  );
+  // The image has no cache for the dynamic linker.
+  const libraryPath = [...new Set(libraries.map((path) => dirname(path)))].join(':');
+  const config = encodeJson({
+    architecture: OWN_ARCHITECTURE,
+    os: 'linux',
+    config: { Env: ['PATH=/usr/bin', `LD_LIBRARY_PATH=${libraryPath}`] },
+    rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(layer)}`] },
+  });
+  const name = `${REPOSITORY}:${sha256(config).slice(0, 16)}`;
+  const manifest = encodeJson([{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }]);
+  const files = Object.entries({ 'manifest.json': manifest, 'config.json': config, 'layer.tar': layer });
+  return { name, pack: () => packTar(files.map(([path, content]) => ({ path, kind: 'file', content }))) };
+}
+
+function findProgram(name: string): string {
+  const folders = [
+    '/usr/bin',
+    '/bin',
+    ...(process.env['PATH'] ?? '').split(':').filter((folder) => isAbsolute(folder)),
+  ];
+  const path = folders.map((folder) => join(folder, name)).find((candidate) => existsSync(candidate));
+  if (path === undefined) throw new Error(`the controller has no \`${name}\``);
+  return path;
+}
+
+async function readEntry(source: string, target: string): Promise<TarEntry> {
+  return { path: target.slice(1), kind: 'file', content: await readFile(source), mode: 0o755 };
+}
+
+const encodeJson = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
+const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');

@@ -1,0 +1,50 @@
+// Creates the ports for a node's files, and the helper containers that reach the files of another host.
+import { openApiClient } from '../adapters/docker/api/client.ts';
+import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
+import { FileSystemProbe } from '../adapters/docker/file-system-probe.ts';
+import { HelperContainers } from '../adapters/docker/helper/helper-containers.ts';
+import { HelperImage } from '../adapters/docker/helper/helper-image.ts';
+import { LocalHostFiles } from '../adapters/files/host-files.ts';
+import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
+import { ProjectFolders } from '../adapters/files/project-folder.ts';
+import { redactor } from '../adapters/process/redact.ts';
+import { run } from '../adapters/process/run.ts';
+import { LOCAL_NODE } from '../core/state/placement.ts';
+import type { NodePorts } from '../ports/node.ts';
+import { OWNER } from './lease-owner.ts';
+import type { DependencyOptions } from './options.ts';
+
+const LIMITS = { deadlineMs: 30_000, maxBytes: 4 * 1024 * 1024, maxSockets: 8 };
+
+export interface NodeFiles {
+  readonly ports: Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles' | 'sharesFileSystem'>;
+  readonly helpers: HelperContainers;
+  close(): Promise<void>;
+}
+
+export function openNodeFiles(
+  node: string,
+  host: EngineHost,
+  options: DependencyOptions,
+  { state: stateDir, overlay }: { readonly state: string; readonly overlay: string | null },
+): NodeFiles {
+  const client = openApiClient(host, LIMITS, (text) => redactor.redact(text));
+  const image = new HelperImage({ client, run, node, configured: options.engines?.[node]?.helperImage ?? null });
+  const helpers = new HelperContainers(client, image, OWNER);
+  const probe = new FileSystemProbe({ client, helpers, stateDir, isLocalNode: node === LOCAL_NODE });
+  const local = {
+    plaintextFiles: localPlaintextFiles,
+    files: new ProjectFolders(stateDir),
+    hostFiles: new LocalHostFiles(overlay, [
+      ...(options.envFileDirectories ?? []),
+      ...(options.secrets?.directory ? [options.secrets.directory] : []),
+    ]),
+  };
+  return {
+    ports: { ...local, sharesFileSystem: () => probe.isShared() },
+    helpers,
+    async close() {
+      client.close();
+    },
+  };
+}
