@@ -47,7 +47,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const store = openStore({ directory: stateDir });
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
-  const nodes = openNodes(options, { state: stateDir, overlay }, clock);
+  const nodes = openNodes(options, { state: stateDir, overlay }, clock, async () => {});
   const {
     source,
     pullRequestMirror,

@@ -27,6 +27,7 @@ import {
   toContainerDetail,
   toObservedNetwork,
 } from './api/objects.ts';
+import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
@@ -184,12 +185,14 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     const { project, signal } = input;
     const networks = await client.json<readonly ApiNetwork[]>({ method: 'GET', path: '/networks', signal });
     const model = joinSharedNetworks(input.model, project, networks.map(toObservedNetwork));
-    await reportCreated({ client, inspect }, input, () => mutateProject(input, () => compose.up({ ...input, model })));
+    await reportCreated({ client, inspect }, input, () =>
+      mutateProject(input, () => withEngine(host, signal, (signal) => compose.up({ ...input, model, signal }))),
+    );
   }
 
   async function down(project: string, signal: AbortSignal): Promise<void> {
     await mutateProject({ project, signal }, async () => {
-      const failure = await compose.down(project, signal).then(
+      const failure = await withEngine(host, signal, (signal) => compose.down(project, signal)).then(
         () => null,
         (error: unknown) => error,
       );
@@ -297,9 +300,10 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => compose.resolve(input),
     up,
-    stopServices: (input) => mutateProject(input, () => compose.stop(input)),
+    stopServices: (input) =>
+      mutateProject(input, () => withEngine(host, input.signal, (signal) => compose.stop({ ...input, signal }))),
     down,
-    build: (input) => compose.build(input),
+    build: (input) => withEngine(host, input.signal, (signal) => compose.build({ ...input, signal })),
     buildxVersion: (signal) => readBuildxVersion(run, environment, signal),
     pull: (image, signal, platform, note) =>
       withRegistryAuth(image, { environment, run, signal, note }, (auth) =>

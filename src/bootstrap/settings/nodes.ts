@@ -1,6 +1,7 @@
 // Parses the node settings of windlass.yaml.
 import { resolve } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
+import { parseSshAddress, SSH_ADDRESS_FORMAT } from '../../core/spec/ssh-address.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import type { DependencyOptions, NodeOptions } from '../options.ts';
@@ -45,6 +46,8 @@ function parseNodeOptions(name: string, node: NodeConfig): NodeOptions {
   if (host !== undefined && context !== undefined) refuse(' has both host and context', 'remove one of them');
   if (host === undefined && context === undefined && name !== LOCAL_NODE)
     refuse(' has no address', `set ${setting}.host, such as ssh://user@host, or ${setting}.context`);
+  if (host?.startsWith('ssh://') && parseSshAddress(host) === null)
+    refuse('.host is not a valid ssh address', `write it as ${SSH_ADDRESS_FORMAT}, without a password`);
   if (tlsDirectory !== undefined && !supportsTls(host ?? ''))
     refuse('.tlsDirectory requires a tcp:// or https:// address', `change ${setting}.host, or remove tlsDirectory`);
   for (const key of ['sshKeyFile', 'knownHostsFile'] as const)

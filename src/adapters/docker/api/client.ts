@@ -2,9 +2,16 @@
 
 import http from 'node:http';
 import https from 'node:https';
+import type { Socket } from 'node:net';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
-import { type EngineHost, parseEngineAddress } from './endpoint.ts';
+import {
+  createUnreachableFault,
+  describeEngine,
+  type EngineHost,
+  getEngineAddress,
+  parseEngineAddress,
+} from './endpoint.ts';
 import { isTlsErrorCode, readTlsOptions, type TlsOptions } from './tls.ts';
 
 export interface ApiRequest {
@@ -28,6 +35,8 @@ export interface ApiResponse {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: Buffer;
+  /** The connection that carried the response. It stays open for further calls. */
+  readonly socket?: Socket;
 }
 
 export interface ApiClientLimits {
@@ -83,14 +92,23 @@ export function openApiClient(
   const streamAgent = new module.Agent({ ...agentOptions, keepAlive: false, maxSockets: Number.POSITIVE_INFINITY });
   // The certificates are read on first use, so that commands that need no engine work without them.
   let tls: TlsOptions | null = null;
+  let engineVersion: string | null = null;
   let negotiated: Promise<{ readonly api: string; readonly engine: string }> | null = null;
+
+  const unsubscribe = host.gate?.onLoss(closeSockets);
+
+  function closeSockets(): void {
+    agent.destroy();
+    streamAgent.destroy();
+  }
 
   function toRequestFault(error: unknown, request: ApiRequest, deadline: AbortSignal): Fault {
     if (request.signal?.aborted) return toAbortFault(request.signal);
     const endpoint = `${request.method} ${request.path}`;
     if (deadline.aborted) {
-      return new Fault('ENGINE_TIMEOUT', `the Docker engine did not respond to ${endpoint} in time`, {
-        data: { host: host.url },
+      host.gate?.invalidate();
+      return new Fault('ENGINE_TIMEOUT', `${describeEngine(host)} did not respond to ${endpoint} in time`, {
+        data: { host: getEngineAddress(host) },
       });
     }
     if (error instanceof Fault) return error;
@@ -101,10 +119,16 @@ export function openApiClient(
     negotiated = null;
     // The certificates may have been renewed.
     tls = null;
-    return new Fault('ENGINE_UNREACHABLE', `cannot reach the Docker engine at ${host.url}: ${message}`, {
-      data: { host: host.url },
-      cause: error,
-    });
+    host.gate?.invalidate();
+    return createUnreachableFault(host, message, {}, error);
+  }
+
+  async function passGate(signal: AbortSignal): Promise<void> {
+    if (!host.gate) return;
+    const { version: current } = await raceAbort(host.gate.pass(), signal);
+    // An upgraded or replaced engine may support other API versions.
+    if (engineVersion !== null && current !== engineVersion) negotiated = null;
+    engineVersion = current;
   }
 
   /** Resolves as soon as the response headers arrive. */
@@ -113,6 +137,7 @@ export function openApiClient(
     signal: AbortSignal,
     requestAgent: http.Agent,
   ): Promise<http.IncomingMessage> {
+    await passGate(signal);
     const prefix = request.unversioned ? '' : `/v${(await raceAbort(version(), signal)).api}`;
     const { payload, type } = encodeBody(request.body);
     tls ??= readTlsOptions(host);
@@ -140,7 +165,11 @@ export function openApiClient(
       });
     let outcome = await sendOnce();
     // A healthy engine may have closed an idle keep-alive connection, and a GET is safe to retry.
-    if ('error' in outcome && outcome.stale && request.method === 'GET' && !signal.aborted) outcome = await sendOnce();
+    if ('error' in outcome && outcome.stale && request.method === 'GET' && !signal.aborted) {
+      host.gate?.invalidate();
+      await passGate(signal);
+      outcome = await sendOnce();
+    }
     if ('error' in outcome) throw outcome.error;
     return outcome.head;
   }
@@ -158,9 +187,10 @@ export function openApiClient(
     try {
       signal.throwIfAborted();
       const response = await startRequest(request, signal, agent);
+      const { socket } = response;
       await checkStatus(response, request);
       const body = await readAll(response, request.maxBytes ?? limits.maxBytes, request.path);
-      return { status: response.statusCode ?? 0, headers: response.headers, body };
+      return { status: response.statusCode ?? 0, headers: response.headers, body, socket };
     } catch (error) {
       throw toRequestFault(error, request, deadline);
     }
@@ -218,8 +248,8 @@ export function openApiClient(
       }
     },
     close() {
-      agent.destroy();
-      streamAgent.destroy();
+      unsubscribe?.();
+      closeSockets();
     },
   };
 }
@@ -232,7 +262,7 @@ export function toAbortFault(signal: AbortSignal): Fault {
   return new Fault(code, code === 'CANCELLED' ? 'cancelled' : 'the Docker operation timed out', { cause: reason });
 }
 
-function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+export function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);
     signal.addEventListener('abort', onAbort, { once: true });

@@ -3,7 +3,9 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, type FaultData } from '../../../core/fault.ts';
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import type { EngineIdentity } from '../../../ports/node-connection.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -12,6 +14,34 @@ export interface EngineHost {
   readonly url: string;
   /** The directory with ca.pem, cert.pem and key.pem, or null without TLS. */
   readonly certificates: string | null;
+  /** The name of the node, for messages. */
+  readonly node?: string;
+  /** Set if `url` is the local end of a tunnel: the address in the settings, and the endpoint as the node sees it. */
+  readonly forwarded?: { readonly address: string; readonly remoteUrl: string };
+  /** Every client must pass the gate before it uses `url`. The API client and `withEngine` do. */
+  readonly gate?: EngineGate;
+}
+
+export interface EngineGate {
+  /** Connects if necessary. Throws if the node is down, or if its engine is not the accepted one. */
+  pass(): Promise<EngineIdentity>;
+  /** Reports a lost socket, so that the next call identifies the engine again. */
+  invalidate(): void;
+  /** Calls `listener` when the link has gone silent. Returns a function that unsubscribes. */
+  onLoss(listener: () => void): () => void;
+}
+
+export const getEngineAddress = (host: EngineHost): string => host.forwarded?.address ?? host.url;
+
+export const describeEngine = ({ node = LOCAL_NODE }: EngineHost): string =>
+  node === LOCAL_NODE ? 'the Docker engine' : `the Docker engine of node ${node}`;
+
+export function createUnreachableFault(host: EngineHost, reason: string, data: FaultData = {}, cause?: unknown): Fault {
+  const address = getEngineAddress(host);
+  return new Fault('ENGINE_UNREACHABLE', `cannot reach ${describeEngine(host)} at ${address}: ${reason}`, {
+    data: { host: address, ...(host.node === undefined ? {} : { node: host.node }), ...data },
+    cause,
+  });
 }
 
 export type EngineAddress =
@@ -95,7 +125,7 @@ export function parseEngineAddress(url: string): EngineAddress {
   }
   throw new Fault(
     'ENGINE_UNREACHABLE',
-    `unsupported Docker engine address ${url}: expected unix://, tcp:// or https://`,
+    `unsupported Docker engine address ${url}: expected unix://, ssh://, tcp:// or https://`,
     {
       data: { host: url },
     },
@@ -104,7 +134,11 @@ export function parseEngineAddress(url: string): EngineAddress {
 
 function readContextHost(folder: string, name: string): EngineHost {
   const throwUnreadable = (): never => {
-    throw new Fault('ENGINE_UNREACHABLE', `cannot read the Docker context "${name}"`, { data: { context: name } });
+    throw new Fault(
+      'ENGINE_UNREACHABLE',
+      `cannot read the Docker context "${name}" in ${folder}; \`docker context ls\` lists the contexts`,
+      { data: { context: name } },
+    );
   };
   if (!CONTEXT_NAME.test(name)) return throwUnreadable();
   const id = createHash('sha256').update(name).digest('hex');

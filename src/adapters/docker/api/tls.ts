@@ -12,7 +12,7 @@ export interface TlsOptions {
 }
 
 /** As in the Docker CLI, ca.pem is required and the client certificate is optional. */
-export function readTlsOptions({ url, certificates }: EngineHost): TlsOptions {
+export function readTlsOptions({ url, certificates, node = 'local' }: EngineHost): TlsOptions {
   if (certificates === null) return {};
   const read = (name: string): Buffer => {
     const path = join(certificates, name);
@@ -29,7 +29,7 @@ export function readTlsOptions({ url, certificates }: EngineHost): TlsOptions {
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new Fault(
       'ENGINE_UNREACHABLE',
-      `cannot load the TLS certificates for ${url} from ${certificates}: ${reason}. Set nodes.local.tlsDirectory to a directory with ca.pem, cert.pem and key.pem`,
+      `cannot load the TLS certificates for ${url} from ${certificates}: ${reason}. Set nodes.${node}.tlsDirectory to a directory with ca.pem, cert.pem and key.pem`,
       { data: { host: url, directory: certificates }, cause },
     );
   }

@@ -117,11 +117,14 @@ export function openCompose(options: {
   }): Promise<RunOutput> {
     const { program: path, prefixArgs } = await getProgram();
     const env = { ...buildEnvironment(), ...input.env };
+    // The path of a tunnel differs in each process and means nothing on the node, so it must not enter a model.
+    const url = options.host.forwarded?.remoteUrl ?? options.host.url;
+    if (input.without) env['DOCKER_HOST'] = url;
     for (const name of input.without ?? []) delete env[name];
     // With this variable the plugin accepts the docker client's global flags, as it does when the client starts it.
     if (input.without) env['DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND'] = 'docker';
     const command = input.without
-      ? ['--config', getDockerConfigDir(environment), '--host', options.host.url, 'compose']
+      ? ['--config', getDockerConfigDir(environment), '--host', url, 'compose']
       : prefixArgs;
     try {
       return await run({

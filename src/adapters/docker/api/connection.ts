@@ -1,0 +1,222 @@
+// The connection that all clients of one engine share. It opens the route on first use, finds out which engine answers,
+// and fails fast while the node is down.
+
+import type { Socket } from 'node:net';
+import { Fault } from '../../../core/fault.ts';
+import type { EngineIdentity } from '../../../ports/node-connection.ts';
+import { SshError } from '../ssh/ssh-errors.ts';
+import { type ApiClient, openApiClient } from './client.ts';
+import { createUnreachableFault, type EngineGate, type EngineHost } from './endpoint.ts';
+import { composeLabel } from './objects.ts';
+import type { Route } from './route.ts';
+
+export interface ConnectionLimits {
+  /** The deadline for the first answer of an engine behind ssh or TCP. */
+  readonly remoteProbeMs: number;
+  /** How long an identity is trusted. An address can lead elsewhere while the old engine still runs. */
+  readonly identityMs: number;
+  readonly minRetryMs: number;
+  readonly maxRetryMs: number;
+  /** How long a call waits for a reconnection to a node that did not answer last time. */
+  readonly patienceMs: number;
+}
+
+const DEFAULT_LIMITS: ConnectionLimits = {
+  remoteProbeMs: 10_000,
+  identityMs: 30_000,
+  minRetryMs: 250,
+  maxRetryMs: 5_000,
+  patienceMs: 1_000,
+};
+const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSockets: 3 };
+/** An attempt that takes this long to fail has run into a timeout. */
+const SLOW_FAILURE_MS = 2_500;
+/** Many refused logins in a row get the controller banned from the host. */
+const REFUSED_LOGIN_FACTOR = 12;
+
+interface Session {
+  readonly client: ApiClient;
+  readonly identity: EngineIdentity;
+  /** The idle socket on which the engine identified itself. While it is open, that engine has not been replaced. */
+  readonly socket: Socket | undefined;
+  expiresAtMs: number;
+  verification: Promise<void> | null;
+}
+
+interface Outage {
+  readonly fault: unknown;
+  readonly attempts: number;
+  readonly retryAtMs: number;
+  readonly isSlow: boolean;
+}
+
+type Labelled = { readonly Labels?: Readonly<Record<string, string>> | null };
+
+export class EngineConnection implements EngineGate {
+  /** Clients that are given this host pass every call through the connection. */
+  readonly host: EngineHost;
+  readonly #route: Route;
+  readonly #verify: (identity: EngineIdentity) => Promise<void>;
+  readonly #limits: ConnectionLimits;
+  readonly #lossListeners = new Set<() => void>();
+  readonly #closed = new AbortController();
+  #session: Session | null = null;
+  #attempt: Promise<Session> | null = null;
+  #outage: Outage | null = null;
+
+  /** `verify` throws to refuse an engine. It is asked again on each call until it passes. */
+  constructor(
+    route: Route,
+    verify: (identity: EngineIdentity) => Promise<void>,
+    limits: Partial<ConnectionLimits> = {},
+  ) {
+    this.host = { ...route.host, gate: this };
+    this.#route = route;
+    this.#verify = verify;
+    this.#limits = { ...DEFAULT_LIMITS, ...limits };
+  }
+
+  async pass(): Promise<EngineIdentity> {
+    const session = await this.#getSession();
+    session.verification ??= this.#verify(session.identity).catch((error: unknown) => {
+      session.verification = null;
+      throw error;
+    });
+    await session.verification;
+    return session.identity;
+  }
+
+  invalidate(): void {
+    if (this.#session) this.#session.expiresAtMs = 0;
+  }
+
+  onLoss(listener: () => void): () => void {
+    this.#lossListeners.add(listener);
+    return () => this.#lossListeners.delete(listener);
+  }
+
+  async identify(): Promise<EngineIdentity> {
+    return (await this.#getSession()).identity;
+  }
+
+  async listProjects(): Promise<ReadonlySet<string>> {
+    const { client } = await this.#getSession();
+    const list = <T>(path: string) => client.json<T>({ method: 'GET', path, query: { all: 1 }, unversioned: true });
+    const [containers, networks, { Volumes }] = await Promise.all([
+      list<readonly Labelled[]>('/containers/json'),
+      list<readonly Labelled[]>('/networks'),
+      list<{ readonly Volumes?: readonly Labelled[] | null }>('/volumes'),
+    ]);
+    return new Set(
+      [...containers, ...networks, ...(Volumes ?? [])].flatMap(({ Labels }) => Labels?.[composeLabel.project] ?? []),
+    );
+  }
+
+  close(): void {
+    this.#closed.abort(new Fault('CANCELLED', 'cancelled'));
+    this.#session?.client.close();
+    this.#route.tunnel?.close();
+  }
+
+  async #getSession(): Promise<Session> {
+    if (this.#route.problem) throw this.#route.problem;
+    this.#closed.signal.throwIfAborted();
+    const session = this.#session;
+    if (session && session.socket?.destroyed === false && performance.now() < session.expiresAtMs) return session;
+    const outage = this.#outage;
+    if (outage && performance.now() < outage.retryAtMs) throw outage.fault;
+    this.#attempt ??= this.#connect().finally(() => {
+      this.#attempt = null;
+    });
+    return outage?.isSlow
+      ? await waitBriefly(this.#attempt, this.#limits.patienceMs, outage.fault)
+      : await this.#attempt;
+  }
+
+  async #connect(): Promise<Session> {
+    const startMs = performance.now();
+    const client = openApiClient(this.#route.host, CLIENT_LIMITS);
+    try {
+      await this.#route.tunnel?.open();
+      const session = await this.#probe(client);
+      this.#session?.client.close();
+      this.#session = session;
+      this.#outage = null;
+      return session;
+    } catch (error) {
+      client.close();
+      this.#closed.signal.throwIfAborted();
+      const isSlow = performance.now() - startMs > SLOW_FAILURE_MS;
+      const fault = await this.#explain(error);
+      this.#recordOutage(fault, isSlow);
+      throw fault;
+    }
+  }
+
+  async #probe(client: ApiClient): Promise<Session> {
+    const { body, headers, socket } = await client.send({
+      method: 'GET',
+      path: '/info',
+      unversioned: true,
+      signal: this.#closed.signal,
+      ...(this.#isRemote() ? { deadlineMs: this.#limits.remoteProbeMs } : {}),
+    });
+    const info = parseInfo(body);
+    const text = (key: string): string => (typeof info[key] === 'string' ? info[key].slice(0, 256) : '');
+    const identity = {
+      // Podman makes up a new ID for each request.
+      id: 'libpod-api-version' in headers ? '' : text('ID'),
+      hostname: text('Name'),
+      version: text('ServerVersion'),
+      architecture: text('Architecture'),
+    };
+    // TCP keep-alive fails the idle socket when the link goes silent. Calls in flight would wait for many minutes.
+    socket?.once('error', (error: NodeJS.ErrnoException) => {
+      if (!['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(error.code ?? '')) return;
+      this.#recordOutage(createUnreachableFault(this.host, 'the host stopped answering'), true);
+      for (const listener of this.#lossListeners) listener();
+    });
+    return { client, identity, socket, expiresAtMs: performance.now() + this.#limits.identityMs, verification: null };
+  }
+
+  #isRemote(): boolean {
+    return !this.#route.address.startsWith('unix://');
+  }
+
+  async #explain(error: unknown): Promise<unknown> {
+    const cause = (error instanceof Fault && (await this.#route.tunnel?.explainFailure())) || error;
+    if (cause instanceof SshError) return createUnreachableFault(this.host, cause.message, { problem: cause.problem });
+    if (!(cause instanceof Fault)) return createUnreachableFault(this.host, (cause as Error).message);
+    if (cause.code !== 'ENGINE_TIMEOUT' || !this.#isRemote()) return cause;
+    return createUnreachableFault(this.host, `no answer within ${this.#limits.remoteProbeMs / 1000} seconds`);
+  }
+
+  #recordOutage(fault: unknown, isSlow: boolean): void {
+    const { minRetryMs, maxRetryMs } = this.#limits;
+    const attempts = (this.#outage?.attempts ?? 0) + 1;
+    const isLoginRefused = fault instanceof Fault && fault.data['problem'] === 'key-refused';
+    const backoffMs = Math.min(
+      minRetryMs * 2 ** (attempts - 1),
+      maxRetryMs * (isLoginRefused ? REFUSED_LOGIN_FACTOR : 1),
+    );
+    // A socket that refuses at once costs nothing to try again, so a restarted engine is used without delay.
+    const delayMs = isSlow || this.#route.tunnel ? backoffMs : 0;
+    this.#outage = { fault, attempts, isSlow, retryAtMs: performance.now() + delayMs };
+  }
+}
+
+function parseInfo(body: Buffer): Readonly<Record<string, unknown>> {
+  try {
+    return { ...JSON.parse(body.toString('utf8')) };
+  } catch {
+    throw new Error('the server is not a Docker engine');
+  }
+}
+
+/** Throws `fault` if `work` takes longer than `ms`. The work goes on, so that a later call can use its result. */
+function waitBriefly<T>(work: Promise<T>, ms: number, fault: unknown): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(fault), ms);
+    work.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}

@@ -1,0 +1,30 @@
+// Runs a program that connects to the engine by itself under the same rules as an API call.
+import { raceAbort, toAbortFault } from './client.ts';
+import { createUnreachableFault, type EngineHost } from './endpoint.ts';
+
+/** Waits for the connection, and aborts the signal of `work` if the link goes silent. */
+export async function withEngine<T>(
+  host: EngineHost,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { gate } = host;
+  if (!gate) return await work(signal);
+  try {
+    signal.throwIfAborted();
+    await raceAbort(gate.pass(), signal);
+  } catch (error) {
+    throw signal.aborted ? toAbortFault(signal) : error;
+  }
+  const lost = new AbortController();
+  const unsubscribe = gate.onLoss(() => lost.abort(createUnreachableFault(host, 'the host stopped answering')));
+  try {
+    return await work(AbortSignal.any([signal, lost.signal]));
+  } catch (error) {
+    // A program reports a lost connection in many ways, so the connection is asked for the cause.
+    if (!signal.aborted) await gate.pass();
+    throw error;
+  } finally {
+    unsubscribe();
+  }
+}

@@ -1,0 +1,22 @@
+// The connection to a node's engine, for the commands that must work even while that engine is refused.
+
+export interface EngineIdentity {
+  /** Empty if the engine has no lasting ID. */
+  readonly id: string;
+  readonly hostname: string;
+  readonly version: string;
+  readonly architecture: string;
+}
+
+export interface NodeConnection {
+  /** The address as the operator wrote it, or as the Docker context has it. */
+  readonly address: string;
+  /** False only for a `local` node that neither windlass.yaml nor --host mentions. */
+  readonly isConfigured: boolean;
+  /** Whether the address is TCP without TLS. */
+  readonly isUnencrypted: boolean;
+  /** Identifies the engine without comparing it with the recorded one. Throws ENGINE_UNREACHABLE or ENGINE_TIMEOUT. */
+  identify(): Promise<EngineIdentity>;
+  /** Lists the Compose projects that have a container, volume or network on the engine. */
+  listProjects(): Promise<ReadonlySet<string>>;
+}
