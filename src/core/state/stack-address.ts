@@ -1,0 +1,24 @@
+// How an operator addresses a stack: `NAME@NODE`, `NAME@local`, or a bare `NAME`, which can match a stack on any node.
+import { formatStackId, getNodeName, getProjectName } from './stack-id.ts';
+
+export interface StackAddress {
+  readonly name: string;
+  /** Null for a bare name. */
+  readonly node: string | null;
+}
+
+export const parseStackAddress = (text: string): StackAddress => ({
+  name: getProjectName(text),
+  node: text.includes('@') ? getNodeName(text) : null,
+});
+
+/** Unlike the ID, this also names the node `local`, so it is never ambiguous. */
+export const formatStackAddress = (id: string): string => `${getProjectName(id)}@${getNodeName(id)}`;
+
+/** The IDs among `known` that the address matches, sorted. */
+export function matchStackAddress(text: string, known: Iterable<string>): string[] {
+  const { name, node } = parseStackAddress(text);
+  const matches = (id: string): boolean =>
+    node === null ? getProjectName(id) === name : id === formatStackId(name, node);
+  return [...new Set(known)].filter(matches).sort();
+}
