@@ -31,7 +31,8 @@ export function openNode(
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
-  const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, owner: OWNER });
+  const node = { name, helpers: nodeFiles.helpers, sharesFileSystem: nodeFiles.ports.sharesFileSystem };
+  const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, node, owner: OWNER });
   const checkSharedPaths = createSharedPathCheck(host, directories);
   return {
     ports: {

@@ -1,10 +1,10 @@
 // Reads and restores the data of volumes and folders through the first usable transport. A restore validates the whole
 // blob before it creates the target, then reads the target back and removes it if it differs.
-import { lstat, mkdir, readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type {
   PayloadFacts,
   PayloadReading,
@@ -19,17 +19,21 @@ import type {
 } from '../../ports/payloads.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
+import type { HelperContainers } from '../docker/helper/helper-containers.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
+import type { OpenDataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
-import { inspectDisk } from './disk-space.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
+import { openLocalDataHost } from './local-data-host.ts';
+import { NodeRootSession } from './node-root-session.ts';
+import { openRemoteDataHost } from './remote-data-host.ts';
 import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
 import { openEngineApiTransport } from './transports/engine-api.ts';
 import { openHelperContainerTransport } from './transports/helper-container.ts';
-import { findEngineDataRoot, openHostPathTransport } from './transports/host-path.ts';
+import { openHostPathTransport } from './transports/host-path.ts';
 import {
   describePayloadLocation,
   getPayloadHostPath,
@@ -43,8 +47,14 @@ export interface PayloadsOptions {
   readonly host: EngineHost;
   readonly environment?: Environment;
   readonly programs: Programs;
-  /** A local image that contains GNU tar. Null disables the helper-container transport. */
+  /** An image on the engine that contains GNU tar. Without it, a remote node uses its own helper image. */
   readonly helperImage: string | null;
+  /** Absent means that the engine shares this process's file system. */
+  readonly node?: {
+    readonly name: string;
+    readonly helpers: HelperContainers;
+    sharesFileSystem(): Promise<boolean>;
+  };
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner?: string;
   /** The transports to try, in order. */
@@ -72,12 +82,26 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const env = buildDockerEnvironment(environment, host);
   const { stallMs = STALL_TIMEOUT_MS } = options;
   const isRoot = options.isRoot ?? process.getuid?.() === 0;
-  const helper = openHelperContainerTransport({ programs, client, env, image: helperImage, owner, stallMs });
+  const { node } = options;
+  const isShared = async (): Promise<boolean> => (await node?.sharesFileSystem()) ?? true;
+  // On a single host, the operator decides whether Windlass starts containers with access to the data.
+  const ensureNodeImage = async (): Promise<string | null> =>
+    node && (node.name !== LOCAL_NODE || !(await isShared())) ? node.helpers.image.ensure() : null;
+  const helper = openHelperContainerTransport({
+    programs,
+    client,
+    env,
+    image: helperImage,
+    ensureNodeImage,
+    owner,
+    stallMs,
+  });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
     'host-path': openHostPathTransport({
       programs,
       client,
       isRoot,
+      isShared,
       stallMs,
     }),
     'helper-container': helper,
@@ -88,7 +112,19 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const unprivileged =
     isRoot || !transports.includes(transportsByKind['host-path'])
       ? []
-      : [openHostPathTransport({ programs, client, isRoot, isUnprivileged: true, stallMs })];
+      : [openHostPathTransport({ programs, client, isRoot, isShared, isUnprivileged: true, stallMs })];
+
+  const rootSession = node && new NodeRootSession(node.helpers);
+  const mayTouchVolumes = isRoot && transports.includes(transportsByKind['host-path']);
+  const openHost: OpenDataHost = async (signal) =>
+    rootSession && !(await isShared())
+      ? openRemoteDataHost(client, rootSession, signal)
+      : openLocalDataHost({ client, programs, mayTouchVolumes }, signal);
+
+  async function removeVolume(name: string, signal: AbortSignal): Promise<void> {
+    await helper.removeAbandoned();
+    await volumes.remove(name, signal);
+  }
 
   async function selectTransport(
     location: PayloadLocation,
@@ -138,7 +174,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       ? await locateVolume(source.name, signal)
       : {
           location: await withFolderTimeout(
-            (source.kind === 'file' ? locateFile : locateFolder)(source.path, source.within),
+            (source.kind === 'file' ? locateFile : locateFolder)(await openHost(signal), source.path, source.within),
             source.path,
             onStall,
           ),
@@ -311,7 +347,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       const location =
         target.kind === 'volume'
           ? (await locateVolume(target.name, signal)).location
-          : await withFolderTimeout(locateFolder(target.path, target.within), target.path);
+          : await withFolderTimeout(locateFolder(await openHost(signal), target.path, target.within), target.path);
       const transport = await selectTransport(location, false, signal);
       if ((await summarizeTarget(transport, location, signal)).summary.entries.count !== 1) {
         // This restore did not write the existing data, so it must not remove it.
@@ -363,31 +399,27 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   async function createTarget(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>> {
     if (target.kind === 'volume') {
       await volumes.create(target, signal);
-      return () => volumes.remove(target.name, AbortSignal.timeout(UNDO_TIMEOUT_MS));
+      return () => removeVolume(target.name, AbortSignal.timeout(UNDO_TIMEOUT_MS));
     }
     const { path, within } = target;
-    await resolveWithin(path, within);
-    await mkdir(path, { mode: 0o700 }).catch(async (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error;
-      // Compose or the operator may have created an empty folder. Anything else is data that must not be overwritten.
-      const isFolder = (await lstat(path)).isDirectory();
-      if (!isFolder || (await readdir(path)).length > 0) {
-        throw new Fault('PAYLOAD_EXISTS', `cannot restore into ${path}: it already exists and is not an empty folder`, {
-          data: { path },
-        });
-      }
-    });
-    return () => rm(path, { recursive: true, force: true });
+    const dataHost = await openHost(signal);
+    await resolveWithin(dataHost, path, within);
+    const existing = await dataHost.inspect(path);
+    if (existing === null) await dataHost.ensureFolder(path, 0o700);
+    // Compose or the operator may have created an empty folder. Anything else is data that must not be overwritten.
+    else if (existing.kind !== 'directory' || !(await dataHost.isEmptyFolder(path)))
+      throw new Fault('PAYLOAD_EXISTS', `cannot restore into ${path}: it already exists and is not an empty folder`, {
+        data: { path },
+      });
+    return async () => (await openHost(AbortSignal.timeout(UNDO_TIMEOUT_MS))).remove(path);
   }
 
   const mover = openDataMover({
-    client,
-    programs,
+    openHost,
     volumes,
     transports: transports.filter(({ kind }) => kind === 'host-path' || kind === 'helper-container'),
     folderTransports: unprivileged,
     helper: transports.includes(helper) ? helper : null,
-    isRoot,
   });
   /** Converts the system errors of a move to Faults. */
   return {
@@ -403,16 +435,18 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     hasSameData: (first, second, signal) => withFaults(mover.hasSameData(first, second, signal), signal),
     copyData: (from, to, signal, onProgress) => withFaults(mover.copyData(from, to, signal, onProgress), signal),
     createVolume: (volume, signal) => volumes.create(volume, signal),
-    removeVolume: (name, signal) => volumes.remove(name, signal),
+    removeVolume,
     inspectVolume: (name, signal) => volumes.find(name, signal),
     volumeSizeBytes: (name, signal) => volumes.sizeBytes(name, signal),
-    async findDisk(location, signal) {
-      if (location !== 'volumes') return await inspectDisk(location.folder);
-      const folder = await findEngineDataRoot(client, signal);
-      return folder === null ? null : await inspectDisk(join(folder, 'volumes'));
+    findDisk: async (location, signal) => (await openHost(signal)).findDisk(location),
+    async removeStaleHelpers(hasEnded, signal) {
+      await helper.removeAbandoned();
+      return await removeOrphanedHelpers(client, hasEnded, signal);
     },
-    removeStaleHelpers: (hasEnded, signal) => removeOrphanedHelpers(client, hasEnded, signal),
-    close: () => client.close(),
+    close() {
+      rootSession?.close();
+      client.close();
+    },
   };
 }
 

@@ -1,7 +1,9 @@
 // Shows which of the writable mounts the next backup would hold.
+
 import type { MountCoverage } from '../../core/archive/coverage.ts';
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { listMountCoverage } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isTemporaryStack } from '../../operations/reconcile/request-stacks.ts';
@@ -28,11 +30,19 @@ export async function listCoverage(
   }
   const deployed = store.allApplied().filter((applied) => !isTemporaryStack(state, applied));
   const results: StackCoverage[] = [];
+  /** Each attempt to reach a node may take a whole timeout, so there is only one. */
+  const outages = new Map<string, Fault>();
   for (const stack of only === undefined ? deployed.map((applied) => applied.stack).sort() : [only])
     try {
+      const outage = outages.get(getNodeName(stack));
+      if (outage) throw outage;
       results.push({ stack, mounts: await listMountCoverage(ctx, stack, signal), fault: null });
     } catch (error) {
-      if (!(error instanceof Fault) || signal.aborted || error.code === 'ENGINE_UNREACHABLE') throw error;
+      if (!(error instanceof Fault) || signal.aborted) throw error;
+      if (error.code === 'ENGINE_UNREACHABLE') {
+        if (only !== undefined || ctx.nodeNames.length === 1) throw error;
+        outages.set(getNodeName(stack), error);
+      }
       results.push({ stack, mounts: [], fault: { code: error.code, message: error.message, help: error.help } });
     }
   return results;

@@ -8,7 +8,6 @@ import { classifyEngineError } from '../../docker/engine-errors.ts';
 import { helperLabel, helperOwnerLabel } from '../../docker/volume-owner.ts';
 import type { Programs } from '../../process/run.ts';
 import type { HelperCommands } from '../data-mover.ts';
-import { awaitHelperRemoval } from '../helper-cleanup.ts';
 import {
   buildTarCreateArguments,
   buildTarExtractArguments,
@@ -41,11 +40,17 @@ export function openHelperContainerTransport(options: {
   readonly env: Readonly<Record<string, string>>;
   /** An image that contains GNU tar. It is never pulled. */
   readonly image: string | null;
+  /** Provides the image to use if the engine lacks `image`. Returns null if there is none. */
+  readonly ensureNodeImage: () => Promise<string | null>;
   /** Identifies this process in a container label, so that its helper containers can be removed after a crash. */
   readonly owner: string;
   readonly stallMs: number;
-}): PayloadTransport & HelperCommands {
-  const { programs, client, env, image, stallMs } = options;
+}): PayloadTransport & HelperCommands & { removeAbandoned(): Promise<void> } {
+  const { programs, client, env, stallMs } = options;
+  /** The image that the last check has selected. */
+  let image = options.image;
+  /** The containers that could not be removed because the connection was lost. They may still be running. */
+  const abandoned = new Set<string>();
   const gnuTarByImage = new Map<string, boolean>();
   let hasCommands = false;
 
@@ -55,6 +60,7 @@ export function openHelperContainerTransport(options: {
     mode: 'read' | 'write',
     capabilities: readonly string[],
     program = 'tar',
+    imageName = image,
   ): string[] {
     return [
       'run',
@@ -78,7 +84,7 @@ export function openHelperContainerTransport(options: {
       ...Object.entries(TAR_ENVIRONMENT).map(([key, value]) => `--env=${key}=${value}`),
       ...(location === null ? [] : [`--mount=${formatMount(location, mode)}`]),
       `--entrypoint=${program}`,
-      image ?? '',
+      imageName ?? '',
     ];
   }
 
@@ -102,13 +108,30 @@ export function openHelperContainerTransport(options: {
     }
   }
 
-  async function hasGnuTar(id: string, signal: AbortSignal): Promise<boolean> {
+  async function removeAbandoned(): Promise<void> {
+    for (const name of abandoned) {
+      await remove(name);
+      abandoned.delete(name);
+    }
+  }
+
+  /** The docker CLI reports a lost connection as a failure of its command, so the removal's error takes precedence then. */
+  async function removeAfterUse(name: string, hasFailed: boolean): Promise<void> {
+    try {
+      await remove(name);
+    } catch (error) {
+      abandoned.add(name);
+      if (!hasFailed || (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE')) throw error;
+    }
+  }
+
+  async function hasGnuTar(candidate: string, id: string, signal: AbortSignal): Promise<boolean> {
     const cached = gnuTarByImage.get(id);
     if (cached !== undefined) return cached;
     const name = newName();
     let hasFailed = false;
     try {
-      const args = [...buildRunArguments(name, null, 'read', []), '--version'];
+      const args = [...buildRunArguments(name, null, 'read', [], 'tar', candidate), '--version'];
       const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_TIMEOUT_MS };
       const { exitCode, stdout, stderr } = await programs.run(call);
       if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
@@ -119,17 +142,32 @@ export function openHelperContainerTransport(options: {
       hasFailed = true;
       throw error;
     } finally {
-      await awaitHelperRemoval(remove(name), hasFailed);
+      await removeAfterUse(name, hasFailed);
     }
   }
 
-  async function findImageObstacle(signal: AbortSignal): Promise<string | null> {
-    if (image === null) return 'no helper image is configured';
-    const path = `/images/${encodeURIComponent(image)}/json`;
+  async function selectImage(name: string | null, signal: AbortSignal): Promise<string | null> {
+    if (name === null) return 'no helper image is configured';
+    const path = `/images/${encodeURIComponent(name)}/json`;
     const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
-    if (status === 404) return `the helper image ${image} is not present on the Docker engine`;
+    if (status === 404) return `the helper image ${name} is not present on the Docker engine`;
     const { Id: id } = JSON.parse(body.toString('utf8')) as { Id: string };
-    return (await hasGnuTar(id, signal)) ? null : `the helper image ${image} has no GNU tar`;
+    if (!(await hasGnuTar(name, id, signal))) return `the helper image ${name} has no GNU tar`;
+    image = name;
+    return null;
+  }
+
+  async function findImageObstacle(signal: AbortSignal): Promise<string | null> {
+    await removeAbandoned();
+    const obstacle = await selectImage(options.image, signal);
+    if (obstacle === null) return null;
+    try {
+      const fallback = await options.ensureNodeImage();
+      return fallback === null ? obstacle : await selectImage(fallback, signal);
+    } catch (error) {
+      if (error instanceof Fault && error.code === 'HELPER_IMAGE_UNAVAILABLE') return error.message;
+      throw error;
+    }
   }
 
   /** Returns the program's error output if it fails, or null. */
@@ -150,7 +188,7 @@ export function openHelperContainerTransport(options: {
       hasFailed = true;
       throw error;
     } finally {
-      await awaitHelperRemoval(remove(name), hasFailed);
+      await removeAfterUse(name, hasFailed);
     }
   }
 
@@ -162,6 +200,7 @@ export function openHelperContainerTransport(options: {
   return {
     kind: 'helper-container',
     fidelity: 'exact',
+    removeAbandoned,
     findObstacle: (_location, { signal }) => findImageObstacle(signal),
     async findCommandObstacle(signal) {
       const obstacle = await findImageObstacle(signal);
@@ -213,7 +252,7 @@ export function openHelperContainerTransport(options: {
         hasFailed = true;
         throw mapDockerError(error);
       } finally {
-        await awaitHelperRemoval(remove(name), hasFailed);
+        await removeAfterUse(name, hasFailed);
       }
     },
     async write(location, tar, { signal, hasTrustedAttributes }) {
@@ -233,7 +272,7 @@ export function openHelperContainerTransport(options: {
         hasFailed = true;
         throw mapDockerError(error);
       } finally {
-        await awaitHelperRemoval(remove(name), hasFailed);
+        await removeAfterUse(name, hasFailed);
       }
     },
   };

@@ -35,6 +35,8 @@ export function openHostPathTransport(options: {
   readonly programs: Programs;
   readonly client: ApiClient;
   readonly isRoot: boolean;
+  /** Whether the engine shares this process's file system. */
+  readonly isShared: () => Promise<boolean>;
   /** Tries a folder without being root. Only the files that this user may read or own can be transferred then. */
   readonly isUnprivileged?: boolean;
   readonly stallMs: number;
@@ -66,6 +68,7 @@ export function openHostPathTransport(options: {
     kind: 'host-path',
     fidelity: 'exact',
     async findObstacle(location, { signal }) {
+      if (!(await options.isShared())) return 'the Docker engine is on another host';
       if (options.isUnprivileged) {
         if (!client.host.url.startsWith('unix:')) return 'the Docker engine is on another host';
         return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';

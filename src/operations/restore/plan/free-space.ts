@@ -1,4 +1,4 @@
-// Checks that the disks visible to this process have enough free space for a restore. It reserves nothing.
+// Checks that the disks of each target's node have enough free space for a restore. It reserves nothing.
 
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -75,6 +75,8 @@ async function checkNodeSpace(
   for (const { disk, bytes } of needed.values())
     if (disk.freeBytes < bytes)
       throw noSpaceFault(`the restore needs ${formatMebibytes(bytes)} at ${disk.path}`, bytes, disk);
+  // The archive store is on the controller's disks, which say nothing about those of another host.
+  if (!(await ctx.deps.sharesFileSystem())) return [];
   const warnings = await checkSafetyArchiveSpace(ctx, restores, needed, signal);
   if (volumeDisk !== null || archives.isRemote) return warnings;
   // Docker's disk is not visible. A local archive store is usually on the same disk, so check that instead.

@@ -1,0 +1,94 @@
+// The data host of an engine that shares this process's file system.
+import type { Stats } from 'node:fs';
+import { access, constants, lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/state/bind-mounts.ts';
+import type { ApiClient } from '../docker/api/client.ts';
+import { fsyncDirectory } from '../files/fsync-directory.ts';
+import { cleanEnvironment, type Programs } from '../process/run.ts';
+import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
+import { inspectDisk } from './disk-space.ts';
+import { findEngineDataRoot } from './transports/host-path.ts';
+
+const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
+/** These mean that the paths are on different mounts, or that only root may rename them. */
+const RENAME_REFUSALS = new Set(['EXDEV', 'EBUSY', 'EACCES', 'EPERM']);
+
+const getErrorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+export const isDenied = (error: unknown): boolean => ['EACCES', 'EPERM'].includes(getErrorCode(error));
+
+export function openLocalDataHost(
+  options: { readonly client: ApiClient; readonly programs: Programs; readonly mayTouchVolumes: boolean },
+  signal: AbortSignal,
+): DataHost {
+  const { client, programs, mayTouchVolumes } = options;
+
+  async function run(program: string, args: readonly string[]): Promise<void> {
+    const env = cleanEnvironment({ LC_ALL: 'C' });
+    const call = { program, args, cwd: '/', env, signal, deadlineMs: COMMAND_TIMEOUT_MS };
+    const { exitCode, stdout, stderr } = await programs.run(call);
+    if (exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `${program} failed: ${(stderr || stdout).trim()}`);
+  }
+
+  return {
+    inspect: (path) =>
+      lstat(path).then(toPathFacts, (error: unknown) =>
+        ['ENOENT', 'ENOTDIR'].includes(getErrorCode(error)) ? null : Promise.reject(error),
+      ),
+    findRealPath: (path) => realpath(path).catch(() => null),
+    isEmptyFolder: (path) =>
+      readdir(path).then(
+        (entries) => entries.length === 0,
+        (error: unknown) => (isDenied(error) ? false : Promise.reject(error)),
+      ),
+    mayWrite: (path) =>
+      access(path, constants.W_OK).then(
+        () => true,
+        (error: unknown) => !isDenied(error),
+      ),
+    async listMountPoints(path) {
+      // A system without /proc reports none.
+      const table = await readFile('/proc/self/mountinfo', 'utf8').catch((error: unknown) =>
+        getErrorCode(error) === 'ENOENT' ? '' : Promise.reject(error),
+      );
+      return parseMountPoints(table).filter((mountPoint) => isWithin(mountPoint, path));
+    },
+    reachesVolumes: async () => mayTouchVolumes && (await findEngineDataRoot(client, signal)) !== null,
+    async findDisk(location) {
+      if (location !== 'volumes') return await inspectDisk(location.folder);
+      const folder = await findEngineDataRoot(client, signal);
+      return folder === null ? null : await inspectDisk(join(folder, 'volumes'));
+    },
+    ensureFolder: async (path, mode = 0o777) => void (await mkdir(path, { recursive: true, mode })),
+    async clearFolder(path) {
+      for (const name of await readdir(path, { encoding: 'buffer' }))
+        await rm(Buffer.concat([Buffer.from(join(path, '/')), name]), { recursive: true, force: true });
+    },
+    remove: (path) => rm(path, { recursive: true, force: true }),
+    async rename(source, target) {
+      try {
+        await mkdir(dirname(target), { recursive: true });
+        // The rename must not reach the disk before the data, or before the directory that receives it.
+        await run('sync', ['-f', dirname(source)]);
+        await rename(source, target);
+      } catch (error) {
+        if (RENAME_REFUSALS.has(getErrorCode(error))) return false;
+        throw error;
+      }
+      fsyncDirectory(dirname(target));
+      fsyncDirectory(dirname(source));
+      return true;
+    },
+    async copyFile(source, target) {
+      await run('cp', ['-a', '-T', '--', source, target]);
+      await run('sync', ['-f', dirname(target)]);
+    },
+    compareFiles: (first, second) => run('cmp', ['--', first, second]),
+  };
+}
+
+function toPathFacts(stats: Stats): PathFacts {
+  const kind = stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : stats.isSymbolicLink() ? 'link' : 'other';
+  return { kind, uid: stats.uid, gid: stats.gid, mode: stats.mode & 0o7777, sizeBytes: stats.size };
+}

@@ -1,0 +1,57 @@
+// Keeps one helper container with the node's root directory for a series of commands, because a switch runs dozens of
+// them while the services are down.
+import type { HelperContainers, HelperResult, HelperSession } from '../docker/helper/helper-containers.ts';
+
+/** Where the commands find the node's root directory. */
+export const NODE_ROOT = '/node';
+
+const IDLE_MS = 3_000;
+const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
+
+export class NodeRootSession {
+  readonly #helpers: Pick<HelperContainers, 'open'>;
+  #current: Promise<HelperSession> | null = null;
+  /** After a lost connection, their last command may still be moving or deleting data on the node. */
+  readonly #interrupted = new Set<HelperSession>();
+  #running = 0;
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(helpers: Pick<HelperContainers, 'open'>) {
+    this.#helpers = helpers;
+  }
+
+  async run(command: readonly string[], signal: AbortSignal): Promise<HelperResult> {
+    clearTimeout(this.#idleTimer);
+    this.#running++;
+    this.#current ??= this.#open();
+    const opening = this.#current;
+    try {
+      return await (await opening).run({ command, signal, timeoutMs: COMMAND_TIMEOUT_MS });
+    } catch (error) {
+      if (this.#current === opening) this.#current = null;
+      const session = await opening.catch(() => null);
+      if (session) this.#interrupted.add(session);
+      // Only the removal of its container stops a command.
+      await session?.close();
+      throw error;
+    } finally {
+      if (--this.#running === 0) this.#idleTimer = setTimeout(() => this.close(), IDLE_MS).unref();
+    }
+  }
+
+  close(): void {
+    clearTimeout(this.#idleTimer);
+    this.#current?.then((session) => session.close()).catch(() => {});
+    this.#current = null;
+  }
+
+  async #open(): Promise<HelperSession> {
+    const session = await this.#helpers.open([{ source: '/', target: NODE_ROOT, readOnly: false }]);
+    // The node answers again, so this removal reaches it.
+    for (const interrupted of this.#interrupted) {
+      await interrupted.close();
+      this.#interrupted.delete(interrupted);
+    }
+    return session;
+  }
+}

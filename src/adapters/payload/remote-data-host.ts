@@ -1,0 +1,186 @@
+// The data host of an engine with a file system of its own. GNU programs in a helper container act on the node's root.
+import { dirname, join } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/state/bind-mounts.ts';
+import type { ApiClient } from '../docker/api/client.ts';
+import type { HelperResult } from '../docker/helper/helper-containers.ts';
+import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
+import { NODE_ROOT, type NodeRootSession } from './node-root-session.ts';
+import { isNoSpaceMessage } from './tar-command.ts';
+
+/** The kernel's limit. */
+const MAX_LINKS = 40;
+const KINDS: Readonly<Record<string, PathFacts['kind']>> = { d: 'directory', f: 'file', l: 'link' };
+const MISSING = /: (?:No such file or directory|Not a directory)$/;
+
+interface Entry extends PathFacts {
+  readonly device: string;
+  readonly linkTarget: string;
+}
+
+/** `path` has no links. `entry` is null if it does not exist. */
+interface ResolvedPath {
+  readonly path: string;
+  readonly entry: Entry | null;
+}
+
+const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
+
+export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, signal: AbortSignal): DataHost {
+  const tryRun = (...command: readonly string[]): Promise<HelperResult> => session.run(command, signal);
+
+  async function run(...command: readonly string[]): Promise<string> {
+    const result = await tryRun(...command);
+    if (result.exitCode !== 0) throw createCommandFault(command[0]!, result);
+    return result.stdout.toString();
+  }
+
+  /** Returns the entries up to the first path that is missing or a link, behind which the helper sees its own root. */
+  async function inspectChain(paths: readonly string[]): Promise<readonly Entry[]> {
+    const format = '%p\\0%y %U %G %m %s %D\\0%l\\0';
+    const result = await tryRun('find', ...paths.map((path) => NODE_ROOT + path), '-maxdepth', '0', '-printf', format);
+    const fields = result.stdout.toString().split('\0');
+    const entries: Entry[] = [];
+    for (const path of paths) {
+      const [name, numbers = '', linkTarget] = fields.splice(0, 3);
+      if (name !== NODE_ROOT + path || linkTarget === undefined) {
+        if (MISSING.test(result.stderr.split('\n')[0] ?? '')) break;
+        throw createCommandFault('find', result);
+      }
+      const [type = '', uid, gid, mode = '', size, device = ''] = numbers.split(' ');
+      const owner = { uid: Number(uid), gid: Number(gid), mode: Number.parseInt(mode, 8) };
+      entries.push({ kind: KINDS[type] ?? 'other', ...owner, sizeBytes: Number(size), device, linkTarget });
+      if (type === 'l') break;
+    }
+    return entries;
+  }
+
+  /** Follows links as the node's kernel would. */
+  async function resolve(path: string, followsOwnLink = false): Promise<ResolvedPath> {
+    let [parent, names] = ['/', splitPath(path)];
+    for (let links = 0; links <= MAX_LINKS; ) {
+      for (; names[0] === '..'; names = names.slice(1)) parent = dirname(parent);
+      const count = names.includes('..') ? names.indexOf('..') : names.length;
+      const paths = names.slice(0, count).map((_, index) => join(parent, ...names.slice(0, index + 1)));
+      if (count === 0) return { path: parent, entry: (await inspectChain([parent]))[0] ?? null };
+      const entries = await inspectChain(paths);
+      const [entry, reached, rest] = [entries.at(-1), paths[entries.length - 1]!, names.slice(entries.length)];
+      if (entry?.kind === 'link' && (rest.length > 0 || followsOwnLink)) {
+        links++;
+        parent = entry.linkTarget.startsWith('/') ? '/' : dirname(reached);
+        names = [...splitPath(entry.linkTarget), ...rest];
+      } else if (!entry || entries.length < count) return { path: join(parent, ...names), entry: null };
+      else if (rest.length === 0) return { path: reached, entry };
+      else [parent, names] = [reached, rest];
+    }
+    throw new Fault('PAYLOAD_FAILED', `cannot resolve ${path} on the node: it has too many symbolic links`);
+  }
+
+  const toHelperPath = async (path: string, followsOwnLink = false): Promise<string> =>
+    NODE_ROOT + (await resolve(path, followsOwnLink)).path;
+
+  async function readMountPoints(): Promise<readonly string[]> {
+    // The second file proves that the first one arrived whole.
+    const table = await run('cat', '/proc/self/mountinfo', '/proc/self/comm');
+    if (!table.endsWith('\ncat\n')) throw createTruncationFault('cat');
+    return parseMountPoints(table).flatMap((path) => (isWithin(path, NODE_ROOT) ? path.slice(NODE_ROOT.length) : []));
+  }
+
+  /** Returns null if bind mounts cannot reach the engine's data root, as in some virtual machines. */
+  async function findVolumesFolder(): Promise<string | null> {
+    const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
+    if (!info.ID || !info.DockerRootDir) return null;
+    const { stdout } = await tryRun('cat', await toHelperPath(join(info.DockerRootDir, 'engine-id'), true));
+    return stdout.toString().trim() === info.ID ? join(info.DockerRootDir, 'volumes') : null;
+  }
+
+  async function inspectDisk(folder: string | null) {
+    for (let path = folder; path !== null; path = path === '/' ? null : dirname(path)) {
+      const { path: real, entry } = await resolve(path, true);
+      if (entry === null) continue;
+      const [, blocks, size] = /^(\d+) (\d+)\n$/.exec(await run('stat', '-f', '-c', '%a %S', NODE_ROOT + real)) ?? [];
+      if (size === undefined) throw createTruncationFault('stat');
+      return { id: entry.device, path, freeBytes: Number(blocks) * Number(size) };
+    }
+    return null;
+  }
+
+  const ensureFolder: DataHost['ensureFolder'] = async (path, mode) => {
+    const options = mode === undefined ? [] : [`--mode=${mode.toString(8)}`];
+    await run('mkdir', '--parents', ...options, await toHelperPath(path, true));
+  };
+
+  return {
+    inspect: async (path) => (await resolve(path)).entry,
+    findRealPath: (path) => resolve(path, true).then((found) => (found.entry ? found.path : null)),
+    async isEmptyFolder(path) {
+      const test = ['-maxdepth', '0', '-empty', '-printf', 'empty', '-o', '-printf', 'filled'];
+      const answer = await run('find', await toHelperPath(path), ...test);
+      if (answer !== 'empty' && answer !== 'filled') throw createTruncationFault('find');
+      return answer === 'empty';
+    },
+    mayWrite: async () => true,
+    listMountPoints: async (path) => (await readMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
+    reachesVolumes: async () => (await findVolumesFolder().catch(ignoreMissingImage)) !== null,
+    findDisk: (location) =>
+      (location === 'volumes' ? findVolumesFolder().then(inspectDisk) : inspectDisk(location.folder)).catch(
+        ignoreMissingImage,
+      ),
+    ensureFolder,
+    async clearFolder(path) {
+      await run('find', await toHelperPath(path), '-mindepth', '1', '-maxdepth', '1', '-exec', 'rm', '-rf', '{}', '+');
+    },
+    remove: async (path) => void (await run('rm', '-rf', await toHelperPath(path))),
+    async rename(source, target) {
+      await ensureFolder(dirname(target));
+      const [from, to, folder] = [await resolve(source), await resolve(target), await resolve(dirname(target), true)];
+      // Where the kernel refuses a rename, `mv` copies and deletes, which is not atomic. Only newer versions can be told not to.
+      const mountPoints = (await readMountPoints()).toSorted((a, b) => b.length - a.length);
+      const findMount = (path: string) => mountPoints.find((mountPoint) => isWithin(path, mountPoint));
+      if (from.entry?.device !== folder.entry?.device || findMount(from.path) !== findMount(to.path)) return false;
+      const options = (await run('mv', '--help')).includes('--no-copy') ? ['--no-copy'] : [];
+      // The rename must not reach the disk before the data, or before the directory that receives it.
+      await run('sync', '-f', NODE_ROOT + folder.path);
+      const moved = await tryRun('mv', ...options, '-T', NODE_ROOT + from.path, NODE_ROOT + to.path);
+      if (
+        /: (?:Invalid cross-device link|Device or resource busy|Permission denied|Operation not permitted)\n$/.test(
+          moved.stderr,
+        )
+      )
+        return false;
+      if (moved.exitCode !== 0) throw createCommandFault('mv', moved);
+      await run('sync', NODE_ROOT + folder.path, NODE_ROOT + dirname(from.path));
+      return true;
+    },
+    async copyFile(source, target) {
+      const copy = await toHelperPath(target);
+      await run('cp', '-a', '-T', await toHelperPath(source), copy);
+      await run('sync', '-f', dirname(copy));
+    },
+    async compareFiles(first, second) {
+      const lines = (await run('sha256sum', '--zero', await toHelperPath(first), await toHelperPath(second))).split(
+        '\0',
+      );
+      if (lines.length !== 3 || lines[0]!.slice(0, 64) !== lines[1]!.slice(0, 64))
+        throw new Fault('PAYLOAD_UNVERIFIED', `verification failed: ${second} differs from ${first}`);
+    },
+  };
+}
+
+function createCommandFault(program: string, { exitCode, stderr }: HelperResult): Fault {
+  const lines = stderr.trim().replaceAll(`${NODE_ROOT}/`, '/').split('\n');
+  const detail = lines.join('; ').slice(0, 500) || `it exited with code ${exitCode}`;
+  return new Fault(
+    lines.some(isNoSpaceMessage) ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED',
+    `${program} failed on the node: ${detail}`,
+  );
+}
+
+const createTruncationFault = (program: string): Fault =>
+  new Fault('ENGINE_UNREACHABLE', `lost a part of the output of \`${program}\` on the node`);
+
+/** Volumes can still be copied with `archives.helperImage`, or read through the Docker archive API. */
+function ignoreMissingImage(error: unknown): null {
+  if (error instanceof Fault && error.code === 'HELPER_IMAGE_UNAVAILABLE') return null;
+  throw error;
+}
