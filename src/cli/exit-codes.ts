@@ -26,7 +26,7 @@ export function getPlanExitCode(view: PlanView): number {
   if (view.rejection) return toExitCode(view.rejection);
   if (isInvalid(view)) return EXIT.usage;
   const refused = view.evaluations.find((stack) => stack.kind === 'refused');
-  return refused?.kind === 'refused' ? toExitCode(refused.fault) : EXIT.done;
+  return refused?.kind === 'refused' ? toExitCode(refused.fault) : view.unreachable.size > 0 ? EXIT.failed : EXIT.done;
 }
 
 /** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */

@@ -80,6 +80,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'revert the change, or give the changed network a new `name` in every stack that uses it, in one commit; for a container that Windlass does not manage, run `docker network disconnect NETWORK CONTAINER`',
   },
+  NODE_CHANGED: {
+    retry: 'manual',
+    help: 'a deploy never moves data: use `windlass request move STACK --node NODE`, or revert the change of the node. To start empty on purpose, run `windlass apply STACK --without-data`; the old data is kept',
+  },
   STACK_RENAMED: {
     retry: 'manual',
     help: 'to keep the data, set `name` in stack.yaml to the old name, and keep the old folder if data is mounted from it. If this really is a new stack, run `windlass prune OLD_NAME`: the old data is kept, and the new stack starts without it',

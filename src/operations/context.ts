@@ -45,7 +45,7 @@ export class OperationContext {
     this.#shared.contexts.set(this.node.name, this);
     this.reader = this.#shared.reader;
     this.resolver = new Resolver(deps);
-    this.evaluator = new StackEvaluator(deps, this.resolver, this.node);
+    this.evaluator = new StackEvaluator(deps, this.resolver, this.node, this);
     this.revisions = new EffectiveRevisions(deps, this.reader, this.evaluator);
     this.observer = this.node.observer;
   }

@@ -12,6 +12,7 @@ const KEYS = {
     rollbacks: 'refused/',
     imageChecks: 'image-check/',
     rejectedImages: 'rejected-images/',
+    leftData: 'left-data/',
     builtImages: 'built-images/',
     healTimes: 'heals/',
     createdContainers: 'created/',

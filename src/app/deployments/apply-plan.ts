@@ -103,6 +103,9 @@ export async function applyPlan(
       return handover !== undefined;
     },
   });
+  kept.push(
+    ...pruned.kept.filter(({ predecessor }) => !kept.some((other) => other.predecessor.stack === predecessor.stack)),
+  );
   for (const [name, fault] of pruned.failures) failures.set(name, fault);
   await recoverStacks(kept.map(({ predecessor }) => predecessor.stack).filter((name) => view.interrupted.has(name)));
   const removed = [...(outcome?.removed ?? []), ...pruned.removed];

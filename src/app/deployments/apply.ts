@@ -15,9 +15,11 @@ import { revalidatePlan, type SavedPlan } from './saved-plan.ts';
 export interface ApplyInput {
   /** If empty, the whole fleet is applied. A saved plan has its own list. */
   readonly stacks: readonly string[];
+  /** Limits the apply to one node. */
+  readonly node?: string | undefined;
   /** Makes the apply fail with PLAN_STALE unless it would do exactly this. */
   readonly saved?: SavedPlan | null;
-  /** Also deploys new stacks whose approved restore is pending. */
+  /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
   readonly withoutData?: boolean;
   /** Uninstalls the stacks that were removed from git. */
   readonly prune: boolean;
@@ -51,11 +53,13 @@ export interface ApplyDetails {
 /** The result is null if the commit is rejected. Nothing has changed then, and the plan holds the reason. */
 export async function apply(
   ctx: OperationContext,
-  { stacks, saved, withoutData = false, prune }: ApplyInput,
+  { stacks, node, saved, withoutData = false, prune }: ApplyInput,
   { onPreview, confirm, ...call }: ConfirmedCall<PlanView>,
 ): Promise<Detailed<ApplyResult | null, ApplyDetails>> {
   const options = { withoutData, prune };
-  const planned = saved ? await revalidatePlan(ctx, saved, options) : await createPlan(ctx, stacks, options);
+  const planned = saved
+    ? await revalidatePlan(ctx, saved, options)
+    : await createPlan(ctx, stacks, { ...options, node });
   const view: PlanView = prune ? planned : { ...planned, prunePlan: { ...planned.prunePlan, removable: [] } };
   onPreview(view);
   if (view.rejection) return { result: null, details: { view, summary: null } };

@@ -17,7 +17,7 @@ export function linkAcrossNodes(
 ): readonly StackEvaluation[] {
   const isUnreachable = (name: string): boolean => unreachable.has(getNodeName(name));
   const listEarlierCopies = (name: string): readonly Dependency[] => {
-    const previous = (fleet.stacks.get(name) as { previousCopy?: string } | undefined)?.previousCopy;
+    const previous = fleet.stacks.get(name)?.previousCopy;
     if (!previous) return [];
     // A held or unreachable copy delays no other, unless the new version may have broken it.
     const hasFailed = store.attempt(previous) !== null || state.stack.rollbacks.get(previous) !== null;

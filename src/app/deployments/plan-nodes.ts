@@ -1,4 +1,5 @@
 // Evaluates the stacks of a plan on their nodes, all nodes in parallel.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
@@ -9,6 +10,7 @@ import { filterByNode } from '../../operations/lifecycle/inventory.ts';
 import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
 import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
+import { findNodeHandovers } from '../../operations/reconcile/node-handover.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import type { OutgoingStacks } from '../../operations/reconcile/port-and-name-conflicts.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
@@ -70,10 +72,13 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   }
   const separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
   const held = await findHolds(ctx, separate, snapshot, input.withoutData);
-  const handovers = await findAllHandovers(ctx, separate, index, outgoing.pruned);
+  const removable = filterByNode(outgoing.pruned, node);
+  const leaving = await findNodeHandovers(ctx, snapshot, removable);
+  const others = removable.filter((applied) => !leaving.some(({ predecessor }) => predecessor === applied));
+  const handovers = [...leaving, ...(await findAllHandovers(ctx, separate, index, others))];
   const select = (all: readonly StackEvaluation[]) => selectWork(ctx, all, held, policy).work;
   const deployable = new Set(select(separate).map(({ name }) => name));
-  const pruned = filterByNode(outgoing.pruned, node)
+  const pruned = removable
     .filter((applied) =>
       handovers.every(({ predecessor, successor }) => predecessor !== applied || deployable.has(successor)),
     )
@@ -82,11 +87,13 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   return { evaluations, held, handovers, unreachable: new Map() };
 }
 
-function markUnknown(node: string, { names, snapshot: { fleet } }: NodePlanInput, fault: Fault): NodePlan {
+function markUnknown(node: string, { names, outgoing, snapshot: { fleet } }: NodePlanInput, fault: Fault): NodePlan {
   const evaluations = names.map((name): StackEvaluation => {
     const diagnostics = fleet.broken.get(name);
     if (diagnostics) return { kind: 'invalid', name, diagnostics };
     return { kind: 'refused', name, stack: fleet.stacks.get(name) ?? null, fault, evaluated: null };
   });
-  return { evaluations, held: new Map(), handovers: [], unreachable: new Map([[node, fault]]) };
+  // The loader already reports a stack whose node is not configured.
+  const isNeeded = evaluations.some(({ kind }) => kind === 'refused') || filterByNode(outgoing.pruned, node).length > 0;
+  return { evaluations, held: new Map(), handovers: [], unreachable: new Map(isNeeded ? [[node, fault]] : []) };
 }

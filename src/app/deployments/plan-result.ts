@@ -4,6 +4,7 @@ import type { StackDiff } from '../../core/diff/change.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
 import type { PlanView } from './plan.ts';
 import { countChanges } from './plan-changes.ts';
@@ -22,10 +23,10 @@ interface ComparedStack extends Pick<StackDiff, 'changes' | 'untouched' | 'warni
   readonly held?: Hold;
 }
 
-export type PlannedStack = { readonly stack: string } & (
+export type PlannedStack = { readonly stack: string; readonly project: string; readonly node: string } & (
   | ComparedStack
   | { readonly state: 'invalid'; readonly diagnostics: readonly Diagnostic[] }
-  | ({ readonly state: 'refused'; readonly changes: StackDiff['changes'] } & FaultSummary)
+  | ({ readonly state: 'refused' | 'unknown'; readonly changes: StackDiff['changes'] } & FaultSummary)
 );
 
 /** The JSON form of a `PlanView`. Its field names are a stable interface, and it contains no secrets. */
@@ -36,6 +37,8 @@ export interface PlanResult {
   readonly digest: string;
   readonly counts: Readonly<Record<string, number>>;
   readonly stacks: readonly PlannedStack[];
+  /** The nodes that could not be observed, each with its declared and undeclared stacks. */
+  readonly unreachable: Readonly<Record<string, FaultSummary & { readonly stacks: readonly string[] }>>;
   readonly interrupted: Readonly<Record<string, readonly string[]>>;
   readonly uninstall: readonly string[];
   readonly uninstallBefore: Readonly<Record<string, { readonly stack: string; readonly takes: string }>>;
@@ -49,17 +52,24 @@ export interface PlanResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
+export const listUnknownOnNode = ({ unknown }: PlanView, node: string): readonly string[] =>
+  unknown.filter((name) => getNodeName(name) === node).sort();
+
 /** Maps each stack that an apply skipped to the error that caused it. */
 export function listSkippedStacks(view: PlanView): Record<string, SkippedStack> {
-  return Object.fromEntries(
-    view.evaluations.flatMap((stack): [string, SkippedStack][] =>
+  const unknown = [...view.unreachable].flatMap(([node, { code, message }]) =>
+    listUnknownOnNode(view, node).map((name): [string, SkippedStack] => [name, { code, message }]),
+  );
+  return Object.fromEntries([
+    ...unknown,
+    ...view.evaluations.flatMap((stack): [string, SkippedStack][] =>
       stack.kind === 'invalid'
         ? [[stack.name, { code: 'INVALID_SPEC', diagnostics: stack.diagnostics }]]
         : stack.kind === 'refused'
           ? [[stack.name, { code: stack.fault.code, message: stack.fault.message }]]
           : [],
     ),
-  );
+  ]);
 }
 
 export function toPlanResult(view: PlanView): PlanResult {
@@ -71,11 +81,12 @@ export function toPlanResult(view: PlanView): PlanResult {
     digest: view.digest,
     counts: Object.fromEntries(countChanges(view)),
     stacks: view.evaluations.map((stack) => {
-      if (stack.kind === 'invalid') return { stack: stack.name, state: 'invalid', diagnostics: stack.diagnostics };
+      const identity = { stack: stack.name, project: getProjectName(stack.name), node: getNodeName(stack.name) };
+      if (stack.kind === 'invalid') return { ...identity, state: 'invalid', diagnostics: stack.diagnostics };
       if (stack.kind === 'refused')
         return {
-          stack: stack.name,
-          state: 'refused',
+          ...identity,
+          state: view.unknown.includes(stack.name) ? 'unknown' : 'refused',
           code: stack.fault.code,
           message: stack.fault.message,
           changes: stack.evaluated?.diff.changes ?? [],
@@ -83,7 +94,7 @@ export function toPlanResult(view: PlanView): PlanResult {
       const { situation, changes, untouched, warnings } = stack.diff;
       const hold = view.held.get(stack.name);
       return {
-        stack: stack.name,
+        ...identity,
         state: situation,
         changes,
         untouched,
@@ -93,6 +104,12 @@ export function toPlanResult(view: PlanView): PlanResult {
         ...(hold ? { held: hold } : {}),
       };
     }),
+    unreachable: Object.fromEntries(
+      [...view.unreachable].map(([node, { code, message }]) => [
+        node,
+        { code, message, stacks: listUnknownOnNode(view, node) },
+      ]),
+    ),
     interrupted: Object.fromEntries(view.interrupted),
     uninstall: [...names],
     uninstallBefore: Object.fromEntries(

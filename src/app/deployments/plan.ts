@@ -56,7 +56,7 @@ export interface PlanView extends SelectedWork {
 }
 
 export interface PlanOptions {
-  /** Also deploys new stacks whose approved restore is pending. */
+  /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
   readonly withoutData?: boolean;
   /** If false, undeclared stacks are kept. */
   readonly prune?: boolean;
@@ -97,6 +97,8 @@ export async function createPlan(
     outgoing: {
       pruned: prune ? listUnguarded(selectedPrunePlan) : [],
       undeclared: listUndeclared(snapshot.fleet, inventory),
+      // Only naming a stack says that its data may be left behind.
+      startsEmpty: withoutData ? stacks : [],
     },
     policy,
     withoutData,

@@ -10,6 +10,8 @@ import { type SavedPlan, savePlan } from './saved-plan.ts';
 export interface PlanInput {
   /** If empty, the whole fleet is planned. */
   readonly stacks: readonly string[];
+  /** Limits the plan to one node. */
+  readonly node?: string | undefined;
   /** Also lists every step of every stack. */
   readonly steps?: boolean;
 }
@@ -25,14 +27,14 @@ export interface PlanDetails {
 
 export async function previewPlan(
   ctx: OperationContext,
-  { stacks, steps }: PlanInput,
+  { stacks, node, steps }: PlanInput,
 ): Promise<Detailed<PlanResult, PlanDetails>> {
-  const view = await createPlan(ctx, stacks);
+  const view = await createPlan(ctx, stacks, { node });
   return {
     result: toPlanResult(view),
     details: {
       view,
-      saved: savePlan(ctx, view, stacks),
+      saved: { ...savePlan(ctx, view, stacks), ...(node === undefined ? {} : { node }) },
       steps: steps && view.work.length > 0 ? await previewSteps(ctx, view) : null,
       hasWork: hasWork(view),
     },

@@ -3,6 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { abandonStack } from '../../operations/lifecycle/abandon.ts';
 import { filterByNode, listInventory } from '../../operations/lifecycle/inventory.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
@@ -79,7 +80,12 @@ export async function pruneStacks(
   // Confirming a list does not say that a renamed stack may start on empty data. Only naming the stack does.
   const unreachable = new Map<string, Fault>();
   const renames = names.length > 0 ? [] : await listBlockedRenames(ctx, revision, prunePlan, unreachable);
-  return uninstallUndeclared(ctx, prunePlan.removable, {
+  const orphaned = prunePlan.removable.filter(
+    ({ stack }) => names.length > 0 && !ctx.nodeNames.includes(getNodeName(stack)),
+  );
+  const abandoned = await Promise.all(orphaned.map((applied) => abandonStack(ctx, applied, signal)));
+  const outcome = await uninstallUndeclared(ctx, prunePlan.removable, {
+    isNamed: names.length > 0,
     shouldKeep: ({ stack }) => {
       const outage = unreachable.get(getNodeName(stack));
       if (outage) throw outage;
@@ -96,6 +102,18 @@ export async function pruneStacks(
       if (requestStacks.includes(applied.stack)) deleteRequestStack(ctx.deps.state, applied.stack, false);
     },
   });
+  const waiting = outcome.kept.map(({ predecessor: { stack }, successor }): [string, Fault] => [
+    stack,
+    new Fault(
+      'NODE_CHANGED',
+      `cannot prune stack ${stack}: stack ${successor} replaces it on another node, and is not deployed yet`,
+    ),
+  ]);
+  return {
+    ...outcome,
+    removed: [...abandoned, ...outcome.removed],
+    failures: new Map([...outcome.failures, ...waiting]),
+  };
 }
 
 /** Adds the nodes that it could not check to `unreachable`. */

@@ -11,6 +11,8 @@ export interface SavedPlan {
   readonly source: string;
   readonly revision: string;
   readonly stacks: readonly string[];
+  /** The node that the plan is limited to, if any. */
+  readonly node?: string;
   readonly digest: string;
   /** The digest of the list of stacks to uninstall. */
   readonly prune: string;
@@ -41,7 +43,7 @@ export async function revalidatePlan(
   saved: SavedPlan,
   options: { readonly withoutData?: boolean; readonly prune?: boolean } = {},
 ): Promise<PlanView> {
-  const view = await createPlan(ctx, saved.stacks, options);
+  const view = await createPlan(ctx, saved.stacks, { ...options, node: saved.node });
   if (view.digest === saved.digest && view.prunePlan.digest === saved.prune) return view;
   const parts = findStaleParts(saved, view);
   const reasons = parts.map(({ stack, reason }) => `stack ${stack}: ${reason}`).slice(0, MAX_REASONS_SHOWN);

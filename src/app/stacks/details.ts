@@ -1,15 +1,19 @@
 // Collects everything that is known about one stack.
 
+import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
+import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { listStacks, type StackSummary } from './status.ts';
+import { identifyStack, listStacks, type StackSummary } from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
@@ -24,6 +28,18 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
   readonly lastRun: RunRecord | null;
 }
 
+/** The stored status is shown even if the node's files cannot be read. */
+async function listServiceFiles(ctx: OperationContext, name: string): Promise<readonly ServiceFile[]> {
+  const node = getNodeName(name);
+  if (node === LOCAL_NODE) return listAllServiceFiles(ctx.forNode(node).deps, name);
+  try {
+    return await withNodeTimeout(node, listAllServiceFiles(ctx.forNode(node).deps, name));
+  } catch (error) {
+    if (error instanceof Fault) return [];
+    throw error;
+  }
+}
+
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function getStack(ctx: OperationContext, { stack: name }: StackInput): Promise<StackStatus> {
   const { store } = ctx.deps;
@@ -31,17 +47,17 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
   const lastRun = store.runs({ stack: name, limit: 1 })[0] ?? null;
   if (!summary) {
     await requireStack(ctx, name);
-    return { name, conditions: [], applied: null, attempt: null, holds: [], lastRun };
+    return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun };
   }
   return {
-    name,
+    ...identifyStack(name),
     conditions: summary.conditions,
     applied: store.applied(name),
     attempt: store.attempt(name),
     holds: summary.holds,
     backup: getBackupStatus(ctx, name),
     drill: getDrillStatus(ctx, name),
-    serviceFiles: await listAllServiceFiles(ctx.deps, name),
+    serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
   };
 }

@@ -1,5 +1,7 @@
 // Reads the stored status of all stacks.
+
 import type { Hold } from '../../core/state/applied.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -8,9 +10,13 @@ import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import { requireNode } from '../nodes/node-fault.ts';
 
 export interface StackSummary {
+  /** The stack's ID: `PROJECT`, or `PROJECT@NODE` on a node other than `local`. */
   readonly name: string;
+  readonly project: string;
+  readonly node: string;
   readonly conditions: readonly Condition[];
   readonly holds: readonly Hold[];
   /** The deployed commit, or null if the stack was never deployed. */
@@ -19,7 +25,12 @@ export interface StackSummary {
   readonly backup?: BackupStatus;
 }
 
-export function listStacks(ctx: OperationContext): readonly StackSummary[] {
+export const identifyStack = (name: string) => ({ name, project: getProjectName(name), node: getNodeName(name) });
+
+export function listStacks(
+  ctx: OperationContext,
+  { node }: { readonly node?: string | undefined } = {},
+): readonly StackSummary[] {
   const { store } = ctx.deps;
   const conditions = store.allConditions();
   const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
@@ -27,8 +38,10 @@ export function listStacks(ctx: OperationContext): readonly StackSummary[] {
   const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestoredHold)).map(([name]) => name);
   const unrestored = findUnrestoredReplicas(ctx);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
-  return [...names].sort().map((name) => ({
-    name,
+  const selected = [...names].filter((name) => node === undefined || getNodeName(name) === node);
+  if (node !== undefined && selected.length === 0) requireNode(ctx, node);
+  return selected.sort().map((name) => ({
+    ...identifyStack(name),
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,

@@ -1,5 +1,7 @@
 // Formats a plan for `-o markdown`, with the renderer that the controller uses for pull requests.
+
 import type { PlanView } from '../../app/deployments/plan.ts';
+import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks } from '../../core/markdown/markdown.ts';
 import { formatPlanMarkdown, mapTexts, type StackReport } from '../../core/markdown/plan.ts';
@@ -64,6 +66,8 @@ export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanView): st
   const { snapshot, prunePlan, rejection, digest } = view;
   const stacks = view.evaluations.flatMap((stack) => reportStack(view, stack) ?? []);
   const warnings = [...view.interrupted].map(([stack, work]) => `${stack} first finishes: ${work.join(', ')}`);
+  for (const [node, { message }] of view.unreachable)
+    warnings.push(`the state of ${listUnknownOnNode(view, node).join(', ')} is unknown: ${message}`);
   if (prunePlan.guard)
     warnings.push(`prune is blocked: ${prunePlan.guard}; run \`windlass prune --confirm ${prunePlan.digest}\``);
   const inSync = view.evaluations.length - stacks.length;

@@ -2,12 +2,14 @@
 
 import type { PlanView } from '../../app/deployments/plan.ts';
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
+import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
 import { plural } from '../../core/plural.ts';
 import { sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { Painter } from '../io.ts';
@@ -23,6 +25,7 @@ export function formatPlan(io: Painter, view: PlanView): string {
     lines.push(formatDiagnostic(io, diagnostic), '');
   let inSync = 0;
   for (const stack of [...view.evaluations].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    if (view.unknown.includes(stack.name)) continue;
     const hold = view.held.get(stack.name);
     if (stack.kind === 'invalid')
       for (const diagnostic of sortDiagnosticsByPosition(stack.diagnostics))
@@ -47,6 +50,12 @@ export function formatPlan(io: Painter, view: PlanView): string {
         '',
       );
   }
+  for (const [node, fault] of view.unreachable)
+    lines.push(
+      ...listUnknownOnNode(view, node).map((name) => `${io.paint('bold', name)}: unknown; it is left as it is`),
+      formatFault(io, fault, { node }),
+      '',
+    );
   for (const [stack, interrupted] of view.interrupted)
     lines.push(
       `${io.paint('bold', stack)}: ${interrupted.join(', ')}`,
@@ -73,7 +82,13 @@ export function formatPlan(io: Painter, view: PlanView): string {
       '',
     );
   if (view.rejection) lines.push(formatFault(io, view.rejection), '');
-  if (view.evaluations.length === 0 && view.prunePlan.removable.length === 0)
+  if (
+    view.snapshot.fleet.stacks.size +
+      view.evaluations.length +
+      view.unknown.length +
+      view.prunePlan.removable.length ===
+    0
+  )
     lines.push(
       'no stacks found: expected a Compose file in the repository root, a top-level folder, stacks/*, services/* or apps/*',
       '',
@@ -87,6 +102,8 @@ export function formatPlan(io: Painter, view: PlanView): string {
 function formatHandover(view: PlanView, stack: string): string {
   const handover = view.handovers.find(({ predecessor: outgoing }) => outgoing.stack === stack);
   if (handover === undefined) return '';
+  if (getNodeName(handover.successor) !== getNodeName(stack))
+    return `; ${willDeploy(view, handover.successor) ? 'once' : 'postponed until'} ${handover.successor}, which takes over its ${handover.resource}, is ready`;
   return willDeploy(view, handover.successor)
     ? `; right before deploying ${handover.successor}, which takes over its ${handover.resource}`
     : `; postponed until ${handover.successor}, which takes over its ${handover.resource}, can be deployed`;
@@ -130,7 +147,10 @@ function formatSummary(view: PlanView): string {
   const held = view.evaluations.filter((stack) => stack.kind === 'evaluated' && view.held.has(stack.name)).length;
   if (held > 0) parts.push(`${held} held`);
   if (view.waiting.size > 0) parts.push(`${view.waiting.size} waiting for a deploy window`);
-  const withErrors = view.evaluations.filter((stack) => stack.kind !== 'evaluated').length;
+  const withErrors = view.evaluations.filter(
+    (stack) => stack.kind !== 'evaluated' && !view.unknown.includes(stack.name),
+  ).length;
+  if (view.unknown.length > 0) parts.push(`${view.unknown.length} unknown`);
   if (withErrors > 0) parts.push(`${withErrors} with errors`);
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }

@@ -4,6 +4,7 @@ import type { StackStatus } from '../../app/stacks/details.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import type { Painter } from '../io.ts';
@@ -13,7 +14,6 @@ import { formatTable } from './table.ts';
 const findCondition = (status: StackSummary, type: ConditionType): Condition | undefined =>
   status.conditions.find((condition) => condition.type === type);
 
-const READY_COLUMN = 1;
 const STYLES = { True: 'green', False: 'red', Unknown: 'yellow' } as const;
 
 export function formatStatuses(
@@ -22,10 +22,12 @@ export function formatStatuses(
   nowMs: number,
 ): string {
   const hasBackups = statuses.some(({ backup }) => backup);
+  const hasNodes = statuses.some(({ node }) => node !== LOCAL_NODE);
+  const readyColumn = hasNodes ? 2 : 1;
   const rows = statuses.map((status) => {
     const ready = findCondition(status, 'Ready');
     return [
-      status.name,
+      ...(hasNodes ? [status.project, status.node] : [status.name]),
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
       status.revision?.slice(0, 7) ?? '-',
@@ -37,17 +39,29 @@ export function formatStatuses(
     ];
   });
   return formatTable(
-    ['NAME', 'READY', 'REASON', 'REVISION', 'HEALTHY', 'DRIFTED', 'AGE', ...(hasBackups ? ['BACKUP'] : []), 'MESSAGE'],
+    [
+      'NAME',
+      ...(hasNodes ? ['NODE'] : []),
+      'READY',
+      'REASON',
+      'REVISION',
+      'HEALTHY',
+      'DRIFTED',
+      'AGE',
+      ...(hasBackups ? ['BACKUP'] : []),
+      'MESSAGE',
+    ],
     rows,
     io.width,
     (cell, column, row) =>
-      column === READY_COLUMN ? io.paint(STYLES[row[READY_COLUMN] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
+      column === readyColumn ? io.paint(STYLES[row[readyColumn] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
   );
 }
 
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
   const { lastRun } = status;
   const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
+  if (status.node !== LOCAL_NODE) rows.push(['node', status.node]);
   if (status.applied) {
     rows.push(['deployed', `${status.applied.revision.slice(0, 12)}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
     for (const service of status.applied.desired.services)

@@ -28,6 +28,8 @@ export interface Applied extends Placement {
    * records.
    */
   readonly hooks?: string;
+  /** Where the containers have anonymous volumes. Stored only for a remote node, which may be unreachable when it matters. */
+  readonly anonymousVolumes?: readonly string[];
 }
 
 /** A deploy that has started but not yet succeeded. */

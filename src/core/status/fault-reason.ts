@@ -29,6 +29,7 @@ export const FAULT_REASONS = {
   OVERLAY_CONFLICT: 'Failed',
   NETWORK_CONFLICT: 'Conflict',
   NETWORK_IN_USE: 'Conflict',
+  NODE_CHANGED: 'Conflict',
   STACK_RENAMED: 'Conflict',
   PROJECT_CONFLICT: 'Conflict',
   SERVICE_UNHEALTHY: 'Unhealthy',

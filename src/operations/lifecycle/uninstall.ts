@@ -17,6 +17,7 @@ import { tryLoadDeployedSubject } from '../hooks/load-revision.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
+import { recordLeftData } from '../reconcile/node-change.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { withLeases } from '../with-leases.ts';
 
@@ -106,6 +107,7 @@ async function runUninstall(
           stack: applied.stack,
           sinceMs: clock.nowMs(),
         });
+    await recordLeftData(deps, applied);
     await runtime.remove(applied, signal);
     await removePlaintext(deps, applied.stack);
     serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);

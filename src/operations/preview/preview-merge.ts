@@ -1,18 +1,16 @@
 // Plans what the controller would do after the merge of a pull request, using only the restricted ports.
+
 import type { PlanReport } from '../../core/markdown/plan.ts';
 import { isDeclared, listChangedStacks } from '../../core/preview/changed-stacks.ts';
 import { findNotPreviewed, notPreviewed } from '../../core/preview/not-previewed.ts';
-import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
 import { planPrune } from '../lifecycle/prune-plan.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { getEvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { StackEvaluator } from '../reconcile/evaluator.ts';
-import { listOutgoingStacks } from '../reconcile/prune.ts';
-import { createNode } from '../runtime/node.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 import { mergeInMemory } from './merged-source.ts';
-import { PreviewResolver } from './preview-resolver.ts';
+import { PreviewNodes } from './preview-nodes.ts';
 import { reportNotPreviewed, reportRemoval, reportStack } from './report-stack.ts';
 import { restrictDependencies } from './restricted-ports.ts';
 
@@ -38,20 +36,8 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
   const declared = changed.filter((name) => isDeclared(fleet, name));
   const removed = changed.filter((name) => !isDeclared(fleet, name));
   const selected = declared.slice(0, MAX_STACKS);
-  const node = createNode(LOCAL_NODE, deps);
-  const resolver = new PreviewResolver(deps, reader);
-  const evaluations = await new StackEvaluator(deps, resolver, node).evaluate(
-    selected,
-    snapshot,
-    await node.observer.observe(selected),
-    listOutgoingStacks(deps, fleet),
-    undefined,
-    { updates: 'automatic' },
-  );
-  // The evaluator reports an abort or an outage as the stack's own error.
-  signal.throwIfAborted();
-  for (const evaluation of evaluations)
-    if (evaluation.kind === 'refused' && evaluation.fault.code === 'ENGINE_UNREACHABLE') throw evaluation.fault;
+  const nodes = new PreviewNodes(ctx, deps, reader, signal);
+  const { evaluations, unreachable } = await nodes.evaluate(selected, snapshot);
 
   const isIncomplete = declared.length > evaluations.filter(getEvaluatedStack).length;
   const inventory = listInventory(deps);
@@ -61,7 +47,8 @@ export async function previewMerge(input: SectionInput): Promise<PlanReport | nu
     warnings:
       guard !== null && removed.length > 0 ? [`nothing is removed until \`windlass prune\` is run: ${guard}`] : [],
     stacks: [
-      ...evaluations.map((item) => reportStack({ deps, baselines: resolver.baselines, isIncomplete }, item)),
+      ...evaluations.map((item) => reportStack({ deps, baselines: nodes.baselines, isIncomplete }, item)),
+      ...unreachable.map((name) => reportNotPreviewed(name, `node ${getNodeName(name)} is unreachable`)),
       ...declared.slice(MAX_STACKS).map((name) => reportNotPreviewed(name, `a preview covers ${MAX_STACKS} stacks`)),
       ...removed.map((name) =>
         reportRemoval(

@@ -61,6 +61,7 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
 function describeFault({ code, message, help, data }: Fault): Diagnostic {
   const summaries: Partial<Record<Fault['code'], string>> = {
     DATA_LEFT_BEHIND: "the stack's folder moves, and the data that its services wrote would stay behind",
+    NODE_CHANGED: 'the stack has data on another node, and would start without it',
     PROJECT_CONFLICT: 'a Compose project with this name exists, and Windlass does not manage it',
   };
   const cure = typeof data['cure'] === 'string' ? data['cure'] : help;

@@ -1,5 +1,6 @@
 // The dependencies for evaluating an unmerged, untrusted commit. Every port is built from a list of what it may do, so a
 // method that is added later is refused until it is listed here.
+
 import { join, resolve } from 'node:path';
 import { assertComposeConfined } from '../../core/preview/confine-compose.ts';
 import { notPreviewed } from '../../core/preview/not-previewed.ts';
@@ -7,6 +8,7 @@ import { ScratchTree } from '../../core/preview/scratch-tree.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { Files } from '../../ports/files.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
+import type { NodePorts } from '../../ports/node.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../resolve/paths.ts';
@@ -125,22 +127,26 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
   return { files: restrict(allowedFiles, HOST_FILE), engine: restrict(allowedEngine, 'it needs to change the engine') };
 }
 
+export const restrictNodePorts = (deps: Dependencies, signal: AbortSignal): NodePorts => ({
+  ...restrictScratchPorts(deps, signal),
+  hostFiles: restrictHostFiles(deps),
+  plaintextFiles: restrict({}, 'it uses a decrypted file'),
+  jobs: restrict({}, 'it needs to run a job'),
+  payloads: null,
+  sharesFileSystem: deps.sharesFileSystem,
+});
+
 /** `deps` is not spread, so that a new port does not reach a preview unnoticed. */
 export function restrictDependencies(deps: Dependencies, source: ReadOnlySource, signal: AbortSignal): Dependencies {
   return {
     clock: deps.clock,
     settings: deps.settings,
     ...deps.state.openScratchCopy(),
-    ...restrictScratchPorts(deps, signal),
+    ...restrictNodePorts(deps, signal),
     source: restrictSource(source, signal),
-    hostFiles: restrictHostFiles(deps),
-    plaintextFiles: restrict({}, 'it uses a decrypted file'),
-    jobs: restrict({}, 'it needs to run a job'),
     net: restrict({}, 'it needs the network'),
     providers: { sopsFiles: restrict({}, 'it uses a file that is encrypted with SOPS') },
     vault: null,
-    sharesFileSystem: deps.sharesFileSystem,
-    payloads: null,
     archives: null,
     trust: null,
     forge: null,

@@ -9,6 +9,7 @@ import type { OperationContext } from '../context.ts';
 import { filterByNode } from '../lifecycle/inventory.ts';
 import { getEvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
 import { findHandovers, type Handover } from './handover.ts';
+import { excludeNeighbours } from './node-handover.ts';
 import { listKeptStacks } from './renamed-stacks.ts';
 
 /** The `resource` of a handover whose successor is blocked. */
@@ -50,23 +51,17 @@ export async function findBlockedRenames(
 
 /** An invalid stack cannot be compared. It may be a rename unless git once declared it next to the removed stack. */
 async function findPossibleSuccessor(
-  { deps, reader }: OperationContext,
-  { stack, project, revision, desired }: Applied,
+  ctx: OperationContext,
+  predecessor: Applied,
   unreadable: readonly string[],
   index: ObservedIndex,
 ): Promise<string | undefined> {
   if (unreadable.length === 0) return undefined;
+  const { project, desired } = predecessor;
   // The data outlives a removed container, and only a container shows the volumes that its image declares.
   const hasMounts =
     desired.services.some((service) => listServiceMounts(service).length > 0) ||
     listProjectContainers(index, project).some(({ mounts }) => mounts.length > 0);
   if (!hasMounts) return undefined;
-  let candidates = unreadable;
-  const lastSeen = deps.store.conditions(stack).find(({ type }) => type === 'Ready')?.revision;
-  for (const commit of new Set([lastSeen || revision, revision])) {
-    const fleet = (await reader.read(commit).catch(() => null))?.fleet;
-    const isDeclared = (name: string): boolean => Boolean(fleet?.stacks.has(name) || fleet?.broken.has(name));
-    if (isDeclared(stack)) candidates = candidates.filter((name) => !isDeclared(name));
-  }
-  return candidates[0];
+  return (await excludeNeighbours(ctx, predecessor, unreadable))[0];
 }

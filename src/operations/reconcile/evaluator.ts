@@ -34,7 +34,10 @@ import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
-import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
+import { findHandovers } from './handover.ts';
+import { checkNodeChange } from './node-change.ts';
+import { type FleetAccess, findNodeHandovers } from './node-handover.ts';
 import {
   filterOutgoing,
   findClaimConflicts,
@@ -48,13 +51,15 @@ export class StackEvaluator {
   readonly #deps: Dependencies;
   readonly #resolver: Resolver;
   readonly #node: Node;
+  readonly #fleet: FleetAccess;
   /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
-  constructor(deps: Dependencies, resolver: Resolver, node: Node) {
+  constructor(deps: Dependencies, resolver: Resolver, node: Node, fleet: FleetAccess) {
     this.#deps = deps;
     this.#resolver = resolver;
     this.#node = node;
+    this.#fleet = fleet;
   }
 
   /**
@@ -76,7 +81,10 @@ export class StackEvaluator {
       index,
     );
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
-    const kept = [...renames.values()].flatMap(listKeptStacks);
+    const kept = [
+      ...[...renames.values()].flatMap(listKeptStacks),
+      ...(await this.#listChangingNode(evaluations, snapshot, index, outgoing)),
+    ];
     const leaving = { ...outgoing, pruned: outgoing.pruned.filter(({ stack }) => !kept.includes(stack)) };
     const conflicts = findClaimConflicts(
       evaluations.filter(
@@ -89,7 +97,10 @@ export class StackEvaluator {
     for (const evaluation of evaluations) {
       const fault =
         evaluation.kind === 'evaluated'
-          ? (renames.get(evaluation.name) ??
+          ? ((fleetOutgoing.startsEmpty?.includes(evaluation.name)
+              ? null
+              : await checkNodeChange(this.#deps, (node) => this.#fleet.forNode(node).deps, evaluation)) ??
+            renames.get(evaluation.name) ??
             (conflicts.has(evaluation.name) ? null : checkSecondCopy(this.#deps, evaluation, leaving)) ??
             (await checkStrandedData(this.#deps, evaluation)) ??
             (await this.#findFileConflict(evaluation)))
@@ -112,6 +123,17 @@ export class StackEvaluator {
         ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
         : evaluation;
     });
+  }
+
+  /** A stack that waits for its successor on another node keeps running, so no stack of this node can take over from it. */
+  async #listChangingNode(
+    evaluations: readonly StackEvaluation[],
+    snapshot: FleetSnapshot,
+    index: ObservedIndex,
+    { pruned }: OutgoingStacks,
+  ): Promise<readonly string[]> {
+    const wanted = findHandovers(listChangedStacks(evaluations), index, pruned).map(({ predecessor }) => predecessor);
+    return (await findNodeHandovers(this.#fleet, snapshot, wanted)).map(({ predecessor }) => predecessor.stack);
   }
 
   /** Also checks the new stacks that were not selected: their former names must not be handed over to another stack. */

@@ -27,6 +27,8 @@ export interface OutgoingStacks {
   readonly undeclared: readonly Applied[];
   /** The stacks whose containers exist but are stopped during this deploy. */
   readonly quiesced?: readonly Applied[];
+  /** The new stacks that the operator starts without the data that they have on another node. */
+  readonly startsEmpty?: readonly string[];
 }
 
 export const NO_OUTGOING_STACKS: OutgoingStacks = { pruned: [], undeclared: [] };

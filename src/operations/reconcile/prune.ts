@@ -1,4 +1,5 @@
 // Uninstalls the stacks that git no longer declares, for the controller, `apply` and `prune`.
+
 import { asFault, type Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -9,6 +10,8 @@ import type { Dependencies } from '../dependencies.ts';
 import { isInInventory, listInventory, listUndeclared } from '../lifecycle/inventory.ts';
 import { type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
+import type { Handover } from './handover.ts';
+import { findNodeHandovers } from './node-handover.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 
 export interface PruneOptions {
@@ -20,6 +23,8 @@ export interface PruneOptions {
   readonly stop?: AbortSignal | undefined;
   /** Called just before each uninstall. An error that it throws counts as that stack's failure. */
   readonly shouldKeep?: (applied: Applied) => boolean;
+  /** The operator named the stacks, so they do not wait for a successor on another node. */
+  readonly isNamed?: boolean;
   readonly onRemoved?: (applied: Applied) => void;
   readonly onEvent?: (event: StackEvent) => void;
 }
@@ -27,6 +32,8 @@ export interface PruneOptions {
 export interface PruneOutcome {
   readonly removed: readonly RunRecord[];
   readonly failures: ReadonlyMap<string, Fault>;
+  /** The stacks that keep running until their successor on another node is deployed. */
+  readonly kept: readonly Handover[];
 }
 
 /** Lists the stacks that may be pruned without the operator's confirmation. */
@@ -45,17 +52,20 @@ export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): Outg
 export async function uninstallUndeclared(
   ctx: OperationContext,
   stacks: readonly Applied[],
-  { trigger, revision, signal, stop, shouldKeep, onRemoved, onEvent = () => {} }: PruneOptions,
+  { trigger, revision, signal, stop, shouldKeep, isNamed, onRemoved, onEvent = () => {} }: PruneOptions,
 ): Promise<PruneOutcome> {
   const { deps } = ctx;
   const removed: RunRecord[] = [];
   const failures = new Map<string, Fault>();
+  const kept =
+    isNamed || stacks.length === 0 ? [] : await findNodeHandovers(ctx, await ctx.reader.read(revision), stacks);
   for (const applied of stacks) {
     if (stop?.aborted || signal.aborted) break;
     const { stack } = applied;
     try {
       // A successor's deploy or another process may have removed the stack since the list was made.
       if (!isInInventory(deps, stack) || shouldKeep?.(applied)) continue;
+      if (kept.some(({ predecessor }) => predecessor === applied)) continue;
       removed.push(await uninstall(ctx, applied, trigger, signal));
       onRemoved?.(applied);
       onEvent(publishUninstalled(deps, stack, revision));
@@ -69,7 +79,7 @@ export async function uninstallUndeclared(
       );
     }
   }
-  return { removed, failures };
+  return { removed, failures, kept };
 }
 
 /** Also call this for each stack that a deploy removed in a handover. */

@@ -26,6 +26,8 @@ export function defineStackScope(store: StateStore) {
     installing: define<Applied>('installing/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** The hook phases that an unfinished uninstall has completed. */
     uninstallPhases: define<readonly string[]>('uninstalling/'),
+    /** Describes the data that an uninstall left on the stack's node, so that the stack does not start empty on another. */
+    leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
     /** The deployment before the current one, which is the default target of a rollback. */
     previous: define<{ readonly revision: string; readonly digest: string; readonly images?: ImagePins }>('previous/', {
       clearOn: ['purge', 'drill-end'],

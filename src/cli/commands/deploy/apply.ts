@@ -3,7 +3,7 @@ import { readFile, stat } from 'node:fs/promises';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, listFlag } from '../../command.ts';
+import { type Command, listFlag, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
 import { EXIT, getApplyExitCode, getPlanExitCode, toExitCode } from '../../exit-codes.ts';
 import { createProgressObserver, VERBOSE_FLAG } from '../../progress.ts';
@@ -22,19 +22,23 @@ export const command: Command = {
   drains: true,
   flags: {
     stack: { type: 'string', value: 'NAME', multiple: true, help: 'deploy only this stack; may be repeated' },
+    node: { type: 'string', value: 'NAME', help: 'deploy and prune only the stacks of this node' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     'without-data': {
       type: 'boolean',
-      help: 'deploy new stacks without waiting for their approved restore',
+      help: 'deploy new stacks without waiting for their approved restore, and named ones without the data on their former node',
     },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,
   },
   async run({ io, json, flags, args, openApp, stop, call }) {
     const targets = await parseTargets(args, listFlag(flags, 'stack'));
+    const node = textFlag(flags, 'node');
+    if (targets.saved && node !== undefined)
+      throw new UsageError('cannot select a node when applying a saved plan; pass --node to `windlass plan` instead');
     const app = await openApp();
     const { result, details } = await app.deployments.apply(
-      { ...targets, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
+      { ...targets, node, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
       {
         ...call,
         progress: await createProgressObserver(io, flags),
@@ -58,6 +62,7 @@ export const command: Command = {
         `${deployed} deployed`,
         ...(result.removed.length > 0 ? [`${result.removed.length} uninstalled`] : []),
         ...(failed.size > 0 ? [`${failed.size} failed`] : []),
+        ...(view.unknown.length > 0 ? [`${view.unknown.length} unknown`] : []),
         ...(cancelled > 0 ? [`${cancelled} cancelled`] : []),
         ...(notStarted > 0 ? [`${plural(notStarted, 'stack')} not started`] : []),
         ...(notUninstalled > 0 ? [`${plural(notUninstalled, 'stack')} not uninstalled`] : []),
@@ -112,6 +117,7 @@ async function readPlan(file: string): Promise<SavedPlan> {
       typeof plan.digest === 'string' &&
       typeof plan.prune === 'string' &&
       typeof plan.revision === 'string' &&
+      (plan.node === undefined || typeof plan.node === 'string') &&
       Array.isArray(plan.stacks)
     )
       return plan;

@@ -19,11 +19,16 @@ export const command: Command = {
       type: 'boolean',
       help: 'exit with 2 if apply has any work, even if only to finish or record a deploy',
     },
+    node: { type: 'string', value: 'NAME', help: 'plan only the stacks of this node' },
     steps: { type: 'boolean', help: 'also show every step of every stack' },
   },
   async run({ io, json, flags, args, openApp }) {
     const app = await openApp();
-    const { result, details } = await app.deployments.plan({ stacks: args, steps: flags['steps'] === true });
+    const { result, details } = await app.deployments.plan({
+      stacks: args,
+      node: textFlag(flags, 'node'),
+      steps: flags['steps'] === true,
+    });
     const { view, saved, steps, hasWork } = details;
     const isMarkdown = flags['output'] === 'markdown';
     if (json) io.json(result);

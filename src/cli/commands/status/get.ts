@@ -1,5 +1,6 @@
 // `windlass get`: shows the conditions of all stacks, or the details of one.
-import type { Command } from '../../command.ts';
+import { UsageError } from '../../../core/usage-error.ts';
+import { type Command, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { formatStatus, formatStatuses } from '../../views/status.ts';
 
@@ -10,12 +11,17 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
-  async run({ io, json, args: [stack], openApp }) {
+  flags: { node: { type: 'string', value: 'NAME', help: 'list only the stacks of this node' } },
+  async run({ io, json, flags, args: [stack], openApp }) {
+    const node = textFlag(flags, 'node');
+    if (stack !== undefined && node !== undefined)
+      throw new UsageError('--node filters the list; name one stack as NAME@NODE instead');
     const app = await openApp('state');
     if (stack === undefined) {
-      const stacks = await app.stacks.list();
+      const stacks = await app.stacks.list({ node });
       if (json) io.json(stacks);
       else if (stacks.length > 0) io.print(formatStatuses(io, stacks, app.system.nowMs()));
+      else if (node !== undefined) io.log(`node ${node} has no stacks`);
       else io.log('no stacks yet; run `windlass apply` or `windlass run`');
     } else {
       const status = await app.stacks.get({ stack });

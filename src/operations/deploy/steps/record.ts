@@ -3,13 +3,15 @@
 
 import { observeImages, readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import { toStoredPlacement } from '../../../core/state/placement.ts';
+import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { advanceTags, hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
+import { clearLeftData } from '../../reconcile/node-change.ts';
+import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { finishImageRollback } from '../rollback.ts';
 import { settledKey } from './settle.ts';
@@ -17,6 +19,8 @@ import { settledKey } from './settle.ts';
 export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
   const { desired } = evaluated.resolved;
   const images = observeImages(desired, evaluated.images.pins, evaluated.index);
+  const anonymousVolumes =
+    evaluated.stack.node === LOCAL_NODE ? [] : listAnonymousVolumes(evaluated.index, desired.project);
   return {
     stack: evaluated.name,
     project: desired.project,
@@ -29,6 +33,7 @@ export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, ro
     roles,
     prune: evaluated.stack.prune,
     hooks: computeHooksDigest(evaluated.stack),
+    ...(anonymousVolumes.length > 0 ? { anonymousVolumes } : {}),
     ...toStoredPlacement(evaluated.stack),
   };
 }
@@ -64,6 +69,7 @@ export function record(run: DeployRun): Step<DeployTarget> {
       await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
       await advanceTags(run.ctx.forStack(evaluated.stack), evaluated, ctx.signal);
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
+      if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
       if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);

@@ -1,0 +1,90 @@
+// Evaluates the stacks of a preview on their own nodes, each through restricted ports.
+import { Fault } from '../../core/fault.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import { StackEvaluator } from '../reconcile/evaluator.ts';
+import type { FleetAccess } from '../reconcile/node-handover.ts';
+import { listOutgoingStacks } from '../reconcile/prune.ts';
+import { createNode } from '../runtime/node.ts';
+import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
+import { PreviewResolver } from './preview-resolver.ts';
+import { restrictNodePorts } from './restricted-ports.ts';
+
+interface PreviewNode {
+  readonly deps: Dependencies;
+  readonly resolver: PreviewResolver;
+}
+
+export class PreviewNodes implements FleetAccess {
+  readonly deps: Dependencies;
+  readonly reader: FleetReader;
+  readonly #unrestricted: OperationContext;
+  readonly #signal: AbortSignal;
+  readonly #nodes = new Map<string, PreviewNode>();
+
+  constructor(unrestricted: OperationContext, restricted: Dependencies, reader: FleetReader, signal: AbortSignal) {
+    this.deps = restricted;
+    this.reader = reader;
+    this.#unrestricted = unrestricted;
+    this.#signal = signal;
+  }
+
+  get baselines(): ReadonlyMap<string, Desired> {
+    return new Map([...this.#nodes.values()].flatMap(({ resolver }) => [...resolver.baselines]));
+  }
+
+  forNode(node: string): PreviewNode {
+    const known = this.#nodes.get(node);
+    if (known) return known;
+    const deps = { ...this.deps, ...restrictNodePorts(this.#unrestricted.forNode(node).deps, this.#signal), node };
+    const created = { deps, resolver: new PreviewResolver(deps, this.reader) };
+    this.#nodes.set(node, created);
+    return created;
+  }
+
+  /** Lists the stacks of unreachable nodes separately. Throws if all are, so that the preview is tried again later. */
+  async evaluate(
+    names: readonly string[],
+    snapshot: FleetSnapshot,
+  ): Promise<{ readonly evaluations: readonly StackEvaluation[]; readonly unreachable: readonly string[] }> {
+    const unreachable: string[] = [];
+    const results = [...Map.groupBy(names, getNodeName)].map(([node, stacks]) =>
+      this.#evaluateOnNode(node, stacks, snapshot).catch((error: unknown) => {
+        this.#signal.throwIfAborted();
+        unreachable.push(...stacks);
+        if (!(error instanceof Fault) || unreachable.length === names.length) throw error;
+        return [];
+      }),
+    );
+    return { evaluations: (await Promise.all(results)).flat(), unreachable: unreachable.sort() };
+  }
+
+  async #evaluateOnNode(
+    name: string,
+    stacks: readonly string[],
+    snapshot: FleetSnapshot,
+  ): Promise<readonly StackEvaluation[]> {
+    const { fleet } = snapshot;
+    // The loader reports every stack of a node that is not configured.
+    if (!this.#unrestricted.nodeNames.includes(name))
+      return stacks.map((stack) => ({ kind: 'invalid', name: stack, diagnostics: fleet.broken.get(stack) ?? [] }));
+    const { deps, resolver } = this.forNode(name);
+    const node = createNode(name, deps);
+    const evaluations = await new StackEvaluator(deps, resolver, node, this).evaluate(
+      stacks,
+      snapshot,
+      await node.observer.observe(stacks),
+      listOutgoingStacks(deps, fleet),
+      undefined,
+      { updates: 'automatic' },
+    );
+    // The evaluator reports an abort or an outage as the stack's own error.
+    this.#signal.throwIfAborted();
+    for (const evaluation of evaluations)
+      if (evaluation.kind === 'refused' && evaluation.fault.code === 'ENGINE_UNREACHABLE') throw evaluation.fault;
+    return evaluations;
+  }
+}
