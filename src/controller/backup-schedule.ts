@@ -1,5 +1,7 @@
-// Runs scheduled backups, one at a time, and applies the `keep` policy after each.
+// Runs scheduled backups, one at a time on each node, and applies the `keep` policy after each.
+
 import { asFault, type Fault } from '../core/fault.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { ArchiveCatalog } from '../operations/archive/catalog.ts';
@@ -17,12 +19,15 @@ export interface BackupScheduleOptions {
   readonly hint: (stack: string) => void;
   readonly emit: (stack: string, level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
+  /** The stacks of an unreachable node stay due. By default every node counts as reachable. */
+  readonly isReachable?: (node: string) => boolean;
   readonly signal: AbortSignal;
 }
 
 export class BackupSchedule {
   readonly #options: BackupScheduleOptions;
-  #isRunning = false;
+  /** A backup that stalls on one node must not hold up those of the others. */
+  readonly #busyNodes = new Set<string>();
 
   constructor(options: BackupScheduleOptions) {
     this.#options = options;
@@ -31,19 +36,25 @@ export class BackupSchedule {
   /** Queues a reconcile for each stack whose backup is due. */
   async queueDue(snapshot: FleetSnapshot | null): Promise<void> {
     const { ctx, hint, signal } = this.#options;
-    if (!snapshot || this.#isRunning) return;
+    if (!snapshot) return;
     for (const name of snapshot.fleet.layers.flat().concat([...snapshot.fleet.broken.keys()]))
-      if (!signal.aborted && (await isBackupDue(ctx, snapshot, name))) hint(name);
+      if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(getNodeName(name)))
+        hint(name);
+  }
+
+  #isAvailable(node: string): boolean {
+    return !this.#busyNodes.has(node) && (this.#options.isReachable?.(node) ?? true);
   }
 
   /**
-   * Backs the stack up if it is due and no other backup is running. The stack's own reconcile calls this, so that no
+   * Backs the stack up if it is due and its node runs no other backup. The stack's own reconcile calls this, so that no
    * deploy has to wait for the lease. A failed backup is retried with its own backoff. Never throws.
    */
   async runIfDue(snapshot: FleetSnapshot, name: string): Promise<void> {
     const { ctx, log, signal } = this.#options;
-    if (signal.aborted || this.#isRunning) return;
-    this.#isRunning = true;
+    const node = getNodeName(name);
+    if (signal.aborted || !this.#isAvailable(node)) return;
+    this.#busyNodes.add(node);
     try {
       if (!(await isBackupDue(ctx, snapshot, name))) return;
       const note = (line: string): void => log({ level: 'info', stack: name, message: line });
@@ -57,7 +68,7 @@ export class BackupSchedule {
       if (signal.aborted || fault.code === 'CANCELLED' || fault.code === 'LOCK_HELD') return;
       this.#reportFailure(name, fault);
     } finally {
-      this.#isRunning = false;
+      this.#busyNodes.delete(node);
     }
     await this.queueDue(snapshot);
   }

@@ -1,5 +1,8 @@
-// Runs scheduled restore drills, one at a time. They touch no live stack, so they run alongside the reconciles.
+// Runs scheduled restore drills, one at a time on each node. They touch no live stack, so they run alongside the
+// reconciles.
+
 import { asFault } from '../core/fault.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import { cleanUpInterruptedDrills, drill } from '../operations/restore/drill/drill.ts';
 import { isDrillDue, updateDrillBackoff } from '../operations/restore/drill/drill-schedule.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -12,25 +15,38 @@ export class DrillSchedule {
     this.#options = options;
   }
 
-  /** Runs the due drills in sequence. Never throws. */
-  async runDue(snapshot: FleetSnapshot | null): Promise<void> {
+  /** Runs the due drills of the nodes, each node independently. Never throws. */
+  async runDue(snapshot: FleetSnapshot | null, nodes = this.#options.ctx.nodeNames): Promise<void> {
+    const { archives, payloads } = this.#options.ctx.deps;
+    if (snapshot && archives && payloads) await Promise.all(nodes.map((node) => this.#runDueOn(node, snapshot)));
+  }
+
+  /** Removes the resources of interrupted drills from the reachable nodes. Never throws. */
+  async cleanUp(): Promise<void> {
+    await Promise.all(this.#options.ctx.nodeNames.map((node) => this.#cleanUpOn(node)));
+  }
+
+  #isReachable(node: string): boolean {
+    return this.#options.isReachable?.(node) ?? true;
+  }
+
+  async #runDueOn(node: string, snapshot: FleetSnapshot): Promise<void> {
     const { ctx, log, signal } = this.#options;
-    if (!snapshot || !ctx.deps.archives || !ctx.deps.payloads) return;
-    await this.cleanUp();
+    await this.#cleanUpOn(node);
     try {
-      for (const name of snapshot.fleet.layers.flat())
-        if (!signal.aborted && isDrillDue(ctx, snapshot, name)) await this.#runDrill(name);
+      for (const name of snapshot.fleet.layers.flat().filter((stack) => getNodeName(stack) === node))
+        if (!signal.aborted && isDrillDue(ctx, snapshot, name) && this.#isReachable(node)) await this.#runDrill(name);
     } catch (error) {
       if (!signal.aborted)
         log({ level: 'error', message: `drills: ${ctx.deps.redact(asFault(error, 'ENGINE_REFUSED').message)}` });
     }
   }
 
-  /** Removes the resources of interrupted drills. Never throws. */
-  async cleanUp(): Promise<void> {
+  async #cleanUpOn(node: string): Promise<void> {
     const { ctx, log, signal } = this.#options;
+    if (!this.#isReachable(node)) return;
     try {
-      for (const name of await cleanUpInterruptedDrills(ctx, signal))
+      for (const name of await cleanUpInterruptedDrills(ctx.forNode(node), signal))
         log({ level: 'info', stack: name, message: 'cleaned up after an interrupted drill' });
     } catch (error) {
       if (!signal.aborted)

@@ -341,16 +341,21 @@ async function collectProviderFiles(
   return files;
 }
 
-/** Rewrites a provider's document if it relies on fleet-wide `vars` or `dependsOn`. The synthetic commit has neither. */
+/**
+ * Rewrites a provider's document if it may rely on the `vars` or nodes of the fleet, or on `dependsOn`. The synthetic
+ * commit has none of these.
+ */
 async function detachProvider(
   ctx: OperationContext,
   snapshot: FleetSnapshot,
   stack: LoadedStack,
 ): Promise<readonly SyntheticFile[]> {
-  if (stack.dependsOn.length === 0 && !(await readDocument(ctx, snapshot, FLEET_FILES))['vars']) return [];
-  const { dependsOn: _dependsOn, ...document } = await readDocument(ctx, snapshot, [stack.place.file]);
+  const hasNodes = ctx.nodeNames.length > 1;
+  if (!hasNodes && stack.dependsOn.length === 0 && !(await readDocument(ctx, snapshot, FLEET_FILES))['vars']) return [];
+  const { dependsOn: _dependsOn, nodes: _nodes, ...document } = await readDocument(ctx, snapshot, [stack.place.file]);
   if (document['kind'] !== 'Stack') return [];
-  return [createSyntheticFile(stack.place.file, stringifyDocument({ ...document, vars: stack.vars }))];
+  const placement = hasNodes ? { node: stack.node, integrate: stack.integrate } : {};
+  return [createSyntheticFile(stack.place.file, stringifyDocument({ ...document, ...placement, vars: stack.vars }))];
 }
 
 async function readDocument(
