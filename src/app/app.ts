@@ -22,6 +22,8 @@ import { expose, exposeDetailed, exposeUnredacted } from './expose.ts';
 import { getHookLogs } from './hooks/logs.ts';
 import { runHooks } from './hooks/run.ts';
 import { getHookChart, listHookSequences } from './hooks/sequences.ts';
+import { acceptEngine } from './nodes/accept.ts';
+import { listNodes } from './nodes/list.ts';
 import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
 import { listRequests } from './requests/list.ts';
@@ -61,6 +63,7 @@ export class App {
   readonly requests;
   readonly trust;
   readonly vault;
+  readonly nodes;
   readonly system;
 
   constructor(deps: Dependencies) {
@@ -133,6 +136,7 @@ export class App {
       export: exposeUnredacted(ctx, exportSecrets),
       import: expose(ctx, importSecrets),
     };
+    this.nodes = { list: expose(ctx, listNodes), accept: expose(ctx, acceptEngine) };
     this.system = {
       nowMs: (): number => deps.clock.nowMs(),
       inspectHost: exposeUnredacted(ctx, inspectHost),

@@ -12,11 +12,12 @@ import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { verifyEngine } from '../operations/nodes/engine-identity.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
-import { openNodes } from './nodes.ts';
+import { type OpenNodes, openNodes } from './nodes.ts';
 import type { DependencyOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
 import { openSecrets } from './secrets.ts';
@@ -47,7 +48,10 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const store = openStore({ directory: stateDir });
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
-  const nodes = openNodes(options, { state: stateDir, overlay }, clock, async () => {});
+  const nodes: OpenNodes = openNodes(options, { state: stateDir, overlay }, clock, (node, engine) =>
+    verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
+  );
+  const isLocalSocket = nodes.connections.get('local')?.address.startsWith('unix://');
   const {
     source,
     pullRequestMirror,
@@ -70,6 +74,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     ...secrets.ports,
     ...nodes.local.ports,
     nodePorts: nodes.ports,
+    nodeConnections: nodes.connections,
     checkSharedPaths: nodes.local.checkSharedPaths,
     net: { http: sendHttpRequest, lookup: lookupDnsRecords },
     archives,
@@ -89,7 +94,10 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       timeoutMs: options.timeoutMs ?? TIMEOUT_MS,
       windows: options.windows ?? [],
       version: readVersion(),
-      nodes: { ...options.nodes, local: { hostname: hostname(), ...options.nodes?.['local'] } },
+      nodes: {
+        ...options.nodes,
+        local: { ...(isLocalSocket ? { hostname: hostname() } : {}), ...options.nodes?.['local'] },
+      },
       bundled: readBundledApps(),
       hostRoots: options.archives?.hostRoots ?? [],
       owner: OWNER,

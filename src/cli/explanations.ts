@@ -93,6 +93,8 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   Conflict: 'a project or network of the same name exists and was not created by Windlass',
   DependencyNotReady: 'the stack waits for a dependency and is reconciled when that is ready',
   DependencyCycle: 'stacks depend on each other in a cycle',
+  EngineChanged: "another engine answers at the node's address, so nothing is changed until `windlass nodes accept`",
+  EngineDuplicate: "the node's engine has the same ID as that of another node, so nothing is changed on it",
   EngineUnreachable: "the Docker engine is unreachable, so the stack's state is unknown and nothing is changed",
   SourceUnreachable: 'the repository cannot be fetched; the last good commit keeps running',
   ImageMissing: 'an image is not on the engine and cannot be pulled',

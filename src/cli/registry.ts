@@ -40,6 +40,7 @@ import { command as wait } from './commands/status/wait.ts';
 import { command as completion } from './commands/system/completion.ts';
 import { command as doctor } from './commands/system/doctor.ts';
 import { command as explain } from './commands/system/explain.ts';
+import * as nodes from './commands/system/nodes.ts';
 import { accept } from './commands/trust/accept.ts';
 import { init as initTrust } from './commands/trust/init.ts';
 import { policy } from './commands/trust/policy.ts';
@@ -118,6 +119,8 @@ export const COMMANDS: readonly Command[] = [
   schema,
   explain,
   unlock,
+  nodes.list,
+  nodes.accept,
   doctor,
   completion,
 ];

@@ -20,6 +20,14 @@ export const FAULTS = {
     retry: 'retry',
     help: "add the node to `nodes` in the controller's windlass.yaml and restart it, or correct the stack's `node`",
   },
+  ENGINE_CHANGED: {
+    retry: 'manual',
+    help: "check the node's address, DOCKER_HOST and the Docker context; if the engine was replaced, run `windlass nodes accept NODE`",
+  },
+  ENGINE_DUPLICATE: {
+    retry: 'manual',
+    help: 'give each engine one name in `nodes`; for cloned machines with equal engine IDs, run `windlass nodes accept NODE`',
+  },
   ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
   ENGINE_TOO_OLD: { retry: 'manual', help: 'upgrade the Docker engine, or remove the unsupported option' },
   ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },

@@ -6,6 +6,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Forge } from '../ports/forge.ts';
 import type { Net } from '../ports/net.ts';
 import type { NodePorts } from '../ports/node.ts';
+import type { NodeConnection } from '../ports/node-connection.ts';
 import type { PullRequestMirror } from '../ports/pull-request-mirror.ts';
 import type { SecretProviders } from '../ports/secret-providers.ts';
 import type { Source } from '../ports/source.ts';
@@ -51,6 +52,8 @@ export interface Dependencies extends NodePorts {
   readonly node?: string;
   /** The ports of all nodes by name. Only `OperationContext` reads them. Absent means that there is no other node. */
   readonly nodePorts?: ReadonlyMap<string, NodePorts>;
+  /** The connections of all nodes by name. Absent if the engines are simulated. */
+  readonly nodeConnections?: ReadonlyMap<string, NodeConnection>;
   readonly clock: Clock;
   readonly net: Net;
   readonly store: Store;

@@ -86,6 +86,7 @@ const KEYS = {
     heartbeat: 'controller',
     salt: 'salt',
     overlay: 'overlay',
+    engines: 'engine/',
     pendingTriggers: 'nudge/',
     acknowledgedTriggers: 'nudged/',
   },

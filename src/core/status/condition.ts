@@ -14,6 +14,8 @@ export const REASONS = [
   'DependencyNotReady',
   'DependencyCycle',
   'EngineUnreachable',
+  'EngineChanged',
+  'EngineDuplicate',
   'SourceUnreachable',
   'ImageMissing',
   'BuildFailed',

@@ -1,10 +1,14 @@
 // Maps each error code to the reason that it has in a stack's conditions.
+
+import { isEngineUnavailable } from '../engine-availability.ts';
 import type { FaultCode } from '../fault.ts';
 import type { Reason } from './condition.ts';
 
 export const FAULT_REASONS = {
   ENGINE_UNREACHABLE: 'EngineUnreachable',
   NODE_UNKNOWN: 'EngineUnreachable',
+  ENGINE_CHANGED: 'EngineChanged',
+  ENGINE_DUPLICATE: 'EngineDuplicate',
   ENGINE_TIMEOUT: 'EngineUnreachable',
   ENGINE_REFUSED: 'Failed',
   ENGINE_TOO_OLD: 'Failed',
@@ -105,4 +109,4 @@ export const FAULT_REASONS = {
 
 /** Whether the error means that the vault or the engine is unavailable, which leaves the stack's state unknown. */
 export const isOutageCode = (code: FaultCode): boolean =>
-  FAULT_REASONS[code] === 'Unknown' || code === 'ENGINE_UNREACHABLE';
+  FAULT_REASONS[code] === 'Unknown' || isEngineUnavailable(code);

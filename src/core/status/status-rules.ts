@@ -1,4 +1,5 @@
 // The ordered table that maps a reconcile's outcome to the Ready condition and a requeue time. The first match wins.
+import { isEngineUnaccepted } from '../engine-availability.ts';
 import { FAULTS } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import type { Reason } from './condition.ts';
@@ -46,6 +47,11 @@ export const STATUS_RULES: readonly StatusRule[] = [
     description: 'a stack stalls, and is not retried, when a hook could not restore its replica counts',
     when: ({ fault }) => fault.code === 'RESTORE_FAILED',
     result: ({ fault }) => stall('RestoreFailed', fault.message, 'never'),
+  }),
+  ruleFor(['unknown'], {
+    description: "a stack stalls until the operator accepts the engine at its node's address, or the right one returns",
+    when: ({ fault }) => isEngineUnaccepted(fault.code),
+    result: ({ fault }) => stall(getReason(fault), fault.message, 'backoff'),
   }),
   ruleFor(['unknown'], {
     description: 'a stack that cannot be observed is Unknown, not failed or missing',

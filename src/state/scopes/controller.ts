@@ -1,5 +1,6 @@
 // The values that belong to the controller and its state directory as a whole.
 import type { StateStore } from '../../ports/store.ts';
+import type { EngineRecord } from '../records/engine.ts';
 import type { Pin } from '../records/files.ts';
 import type { ReconcileTrigger } from '../records/reconcile-trigger.ts';
 import { Repository, SingleValue } from '../repository.ts';
@@ -14,6 +15,8 @@ export function defineControllerScope(store: StateStore) {
     salt: new SingleValue<string>(store, 'salt'),
     /** The overlay in use, so that a later command without `--overlay` sees the same files. */
     overlay: new SingleValue<Pin>(store, 'overlay'),
+    /** By node. */
+    engines: new Repository<EngineRecord>(store, 'engine/'),
     /** By trigger ID. */
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */

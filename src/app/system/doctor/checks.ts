@@ -101,13 +101,8 @@ export const doctorChecks = {
     return `${stateDir}, ${Math.round(free / 2 ** 30)} GiB free`;
   },
 
-  async engine({ deps }: OperationContext): Promise<string> {
-    const info = await deps.engine.info();
-    return `${info.version} (API ${info.apiVersion}) ${info.name}`;
-  },
-
   async compose({ deps }: OperationContext): Promise<string> {
-    const { composeVersion } = await deps.engine.info();
+    const composeVersion = await deps.engine.composeVersion();
     const [major = 0, minor = 0] = composeVersion.replace(/^v/, '').split('.').map(Number);
     const [minMajor, minMinor] = MIN_COMPOSE_VERSION;
     if (major < minMajor || (major === minMajor && minor < minMinor))

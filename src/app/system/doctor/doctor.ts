@@ -7,6 +7,7 @@ import { checkBackups } from './backup-check.ts';
 import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkForge } from './forge-check.ts';
+import { checkNodes } from './node-checks.ts';
 import { checkStatus } from './status-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
@@ -21,7 +22,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
     }
   };
   await check('state', STATE_HELP, () => doctorChecks.state(ctx));
-  await check('engine', '', () => doctorChecks.engine(ctx));
+  results.push(...(await checkNodes(ctx, signal)));
   await check('compose', 'install the Docker Compose plugin, version 2.40 or newer', () => doctorChecks.compose(ctx));
   await check('buildx', '', () => doctorChecks.buildx(ctx, signal));
   let tip = '';

@@ -1,0 +1,23 @@
+// Checks the engine of each node in use. The nodes are contacted in parallel, so those that are down delay it only once.
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import type { OperationContext } from '../../../operations/context.ts';
+import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
+import { describeUnencrypted } from '../../nodes/list.ts';
+import { type CheckResult, toFailedCheck } from './check-result.ts';
+
+export function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
+  return Promise.all(listNodesInUse(ctx).map((node) => checkNode(ctx, node, signal)));
+}
+
+async function checkNode(ctx: OperationContext, node: string, signal: AbortSignal): Promise<CheckResult> {
+  const check = node === LOCAL_NODE ? 'engine' : `node ${node}`;
+  try {
+    const info = await ctx.forNode(node).deps.engine.info(signal);
+    const says = `${info.version} (API ${info.apiVersion}) ${info.name}`;
+    if (!ctx.deps.nodeConnections?.get(node)?.isUnencrypted) return { check, ok: true, says, help: '' };
+    const help = `use an ssh:// address, or set nodes.${node}.tlsDirectory`;
+    return { check, ok: true, warning: true, says: `${says}; ${describeUnencrypted(node)}`, help };
+  } catch (error) {
+    return toFailedCheck(check, error, '');
+  }
+}
