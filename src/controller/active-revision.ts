@@ -61,9 +61,15 @@ export class ActiveRevision {
     return this.#deps.store.applied(stack) !== null && this.listRequestStacks().includes(stack);
   }
 
-  isManaged(project: string): boolean {
+  /** Lists the stacks that git declares, including the invalid ones, and those that a request created. */
+  listManagedStacks(): readonly string[] {
+    const fleet = this.snapshot?.fleet;
+    return fleet ? [...fleet.stacks.keys(), ...fleet.broken.keys(), ...this.listRequestStacks()] : [];
+  }
+
+  isManaged(stack: string): boolean {
     const fleet = this.snapshot?.fleet;
     if (fleet === undefined) return false;
-    return fleet.stacks.has(project) || fleet.broken.has(project) || this.isRequestStack(project);
+    return fleet.stacks.has(stack) || fleet.broken.has(stack) || this.isRequestStack(stack);
   }
 }

@@ -2,6 +2,7 @@
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
 import { Fault } from '../core/fault.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
@@ -10,29 +11,26 @@ import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { fenceDependencies } from '../operations/fenced-ports.ts';
-import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
+import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { ControllerLease } from '../state/controller-lease.ts';
 import { runUnderOnly } from '../state/lease-scope.ts';
+import { isLocked } from '../state/leases.ts';
 import { ActiveDeploys } from './active-deploys.ts';
 import { ActiveRevision } from './active-revision.ts';
 import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
+import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { FLEET, FleetStatus } from './fleet-status.ts';
-import { collectGarbage } from './garbage-collector.ts';
-import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
-import { NodeMonitor } from './node-monitor.ts';
+import { Nodes } from './nodes.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
-import { Pruner } from './pruner.ts';
 import type { PullRequestReporter } from './pull-requests/pull-request-reporter.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
-import { Recovery } from './recovery.ts';
 import { REPLICA_CHECK_MS, Replication } from './replication.ts';
 import { Reporter } from './reporter.ts';
-import { Resync } from './resync.ts';
 import type { ControllerScope } from './scope.ts';
 import { SinglePass } from './single-pass.ts';
 import { SourceReconciler } from './source-reconciler.ts';
-import { StackReconciler } from './stack-reconciler.ts';
 import { STATUS_CHECK_MS, StatusPublisher } from './status-publisher.ts';
 import { watchSchedule } from './watch/cron.ts';
 import { poll } from './watch/poll.ts';
@@ -52,7 +50,7 @@ export interface ControllerOptions {
   readonly log: Log;
 }
 
-/** The most stacks reconciled at once, including waiting ones. Only `concurrency` of them change the engine. */
+/** The most stacks of a node reconciled at once, including waiting ones. Only `concurrency` of them change its engine. */
 const MAX_IN_FLIGHT = 64;
 /** The heartbeat lets other processes notice soon that the controller was killed. */
 const HEARTBEAT_MS = 5_000;
@@ -65,12 +63,9 @@ export class Controller {
   readonly #lease: ControllerLease;
   readonly #options: ControllerOptions;
   readonly #scope: ControllerScope;
-  readonly #monitor: NodeMonitor;
+  readonly #nodes: Nodes;
   readonly #deploys: ActiveDeploys;
-  readonly #recovery: Recovery;
-  readonly #resync: Resync;
   readonly #source: SourceReconciler;
-  readonly #stacks: StackReconciler;
   readonly #backups: BackupSchedule;
   readonly #replication: Replication;
   readonly #drills: DrillSchedule;
@@ -95,40 +90,55 @@ export class Controller {
       this.#stop.abort(this.replaced.reason);
       this.#abort.abort(this.replaced.reason);
     });
-    const queue = new Queue({
+    const queue: Queue = new Queue({
       clock: deps.clock,
       concurrency: MAX_IN_FLIGHT,
+      getGroup: getNodeName,
       // A single pass leaves retries to the next pass, or failing stacks could keep it running forever.
       delayMs: (failures, random) => (this.#isSinglePass ? Number.POSITIVE_INFINITY : backoffMs(failures, random)),
       work: (stack, triggers) => runUnderOnly(this.#lease, () => this.#processStack(stack, triggers)),
-      onIdle: (stack) => this.#stacks.releaseDependents(stack),
+      onIdle: (stack) => dependencyGate.release(stack),
       onError: (stack, error) => this.#scope.reporter.logError(stack, String(error)),
     });
     const stop = this.#stop.signal;
     const revision = new ActiveRevision(deps);
     const reporter = new Reporter({ deps, revision, queue, stop, log });
-    const scope: ControllerScope = { deps, ctx, revision, queue, reporter, stop, abort: this.#abort.signal };
+    const isReachable = (node: string): boolean => this.#nodes.isReachable(node);
+    const scope: ControllerScope = {
+      deps,
+      ctx,
+      revision,
+      queue,
+      reporter,
+      nodes: { isReachable },
+      stop,
+      abort: this.#abort.signal,
+    };
     this.#scope = scope;
 
     const fleetStatus = new FleetStatus(scope);
-    this.#monitor = new NodeMonitor(scope, fleetStatus);
-    this.#deploys = new ActiveDeploys(scope);
-    this.#recovery = new Recovery(scope, this.#monitor);
-    const parts = { monitor: this.#monitor, deploys: this.#deploys, recovery: this.#recovery };
-    const pruner = new Pruner(scope, this.#deploys, this.#recovery);
-    this.#resync = new Resync(scope, { ...parts, pruner });
-    this.#source = new SourceReconciler(scope, { ...parts, resync: this.#resync, fleetStatus });
-    this.#recovery.onRestoreEnded = () => {
-      if (!stop.aborted) void this.#refresh('restore ended');
+    const dependencyGate = new DependencyGate(scope);
+    const deploys = new ActiveDeploys(scope);
+    const refresh = (trigger: string): void => {
+      if (!stop.aborted) void this.#refresh(trigger);
     };
-    this.#stacks = new StackReconciler(scope, { ...parts, resync: this.#resync, progress });
+    this.#deploys = deploys;
+    this.#nodes = new Nodes(scope, { fleetStatus, deploys, dependencyGate, progress, refresh });
+    this.#source = new SourceReconciler(scope, { fleetStatus, deploys, nodes: this.#nodes });
 
     const signal = AbortSignal.any([stop, scope.abort]);
     const emit = reporter.emit.bind(reporter);
     this.#replication = new Replication({ deps, emit: (...event) => emit(FLEET, ...event), log, signal });
-    this.#backups = new BackupSchedule({ ctx, emit, log, signal, hint: (stack) => queue.hint(stack, 'backup') });
+    this.#backups = new BackupSchedule({
+      ctx,
+      emit,
+      log,
+      signal,
+      isReachable,
+      hint: (stack) => queue.hint(stack, 'backup'),
+    });
     this.#status = new StatusPublisher(scope);
-    this.#drills = new DrillSchedule({ ctx, emit, log, signal });
+    this.#drills = new DrillSchedule({ ctx, emit, log, signal, isReachable });
   }
 
   /** Starts the watches, and resolves after the first fetch and resync. */
@@ -145,16 +155,15 @@ export class Controller {
     this.#lease.acquire();
     void this.#renewLeaseUntilStopped();
     const pass = new SinglePass(this.#scope, {
-      monitor: this.#monitor,
-      recovery: this.#recovery,
+      nodes: this.#nodes,
       source: this.#source,
-      resync: this.#resync,
       backups: this.#backups,
       drills: this.#drills,
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
-      const finished = pass.run().then(async () => {
+      const finished = this.#startRecovery().then(async () => {
+        await pass.run();
         await this.#status.runDue();
         await (await this.#createPullRequestReporter())?.run();
       });
@@ -182,11 +191,25 @@ export class Controller {
     }
   }
 
+  /** If there are several nodes, each recovers when it first answers. */
+  async #startRecovery(): Promise<void> {
+    const { deps } = this.#scope;
+    // The resync picks these stacks up again, because their attempts are stored.
+    closeRunsAtStartup(deps, (stack) => isLocked(deps, stack));
+    abandonInterruptedDrills(deps);
+    for (const node of this.#nodes.all) {
+      await node.start();
+      if (!node.scope.isOnlyNode) continue;
+      await this.#drills.cleanUp();
+      // The other stacks are reconciled meanwhile.
+      void node.recovery.resumeRestores();
+    }
+  }
+
   async #startLoops(): Promise<void> {
-    const { source, clock, archives } = this.#scope.deps;
-    await this.#recovery.start();
-    await this.#drills.cleanUp();
-    void this.#recovery.resumeRestores();
+    const { deps, revision } = this.#scope;
+    const { source, clock, archives } = deps;
+    await this.#startRecovery();
     const { pollMs, schedule } = this.#options;
     const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
     if (gitDir) this.#closers.push(await watchPushes(gitDir, () => void this.#refresh('push')));
@@ -197,23 +220,20 @@ export class Controller {
       ...(pullRequests && pollMs === null ? [poll(clock, PULL_REQUEST_POLL_MS, signal, () => pullRequests.run())] : []),
       ...(pollMs === null ? [] : [poll(clock, pollMs, signal, () => this.#refresh('poll'))]),
       ...(schedule ? [watchSchedule(clock, schedule, signal, () => this.#reconcileOnSchedule())] : []),
-      poll(clock, this.#options.intervalMs, signal, async () => {
-        await this.resync('schedule');
-        if (!this.#monitor.isReachable) return;
-        await collectGarbage(this.#scope, this.#monitor);
-        void this.#recovery.resumeRestores();
-      }),
-      this.#monitor.watch((trigger) => this.resync(trigger)),
       watchTriggers(this.#scope, (trigger) => this.#refresh(trigger)),
-      poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(this.#getSnapshotIfReachable())),
+      poll(clock, BACKUP_CHECK_MS, signal, () => this.#backups.queueDue(revision.snapshot)),
       ...((archives?.replicas ?? []).length > 0
         ? [poll(clock, REPLICA_CHECK_MS, signal, () => this.#replication.runDue())]
         : []),
-      poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(this.#getSnapshotIfReachable())),
       ...(this.#scope.deps.statusWriter ? [poll(clock, STATUS_CHECK_MS, signal, () => this.#status.runDue())] : []),
-      poll(clock, IMAGE_CHECK_MS, signal, () => runDueImageChecks(this.#scope, this.#getSnapshotIfReachable())),
-      poll(clock, HEARTBEAT_MS, signal, async () => this.#recovery.recoverInterruptedWork()),
+      poll(clock, HEARTBEAT_MS, signal, async () => this.#nodes.recoverInterruptedWork()),
     );
+    for (const node of this.#nodes.all) {
+      node.watch(this.#options.intervalMs);
+      void node.track(
+        poll(clock, BACKUP_CHECK_MS, signal, () => this.#drills.runDue(revision.snapshot, [node.scope.node])),
+      );
+    }
     await this.#refresh('start');
   }
 
@@ -235,10 +255,10 @@ export class Controller {
   async stop(): Promise<void> {
     this.#stop.abort(new Fault('CANCELLED', 'the controller is shutting down'));
     this.#deploys.close();
-    this.#recovery.endWaitForSource();
+    this.#nodes.endWaitForSource();
     for (const close of this.#closers) await close();
-    await this.#scope.queue.close();
-    await Promise.allSettled([...this.#loops, this.#recovery.idle(), this.#source.idle(), this.#resync.idle()]);
+    this.#scope.queue.close();
+    await Promise.allSettled([...this.#nodes.all.map((node) => node.stop()), ...this.#loops, this.#source.idle()]);
     await this.#source.requests.idle();
     await this.#pullRequests?.idle();
     this.#stopped.abort();
@@ -264,20 +284,15 @@ export class Controller {
 
   /** Evaluates all stacks and queues those that need work. */
   resync(trigger: string): Promise<void> {
-    return runUnderOnly(this.#lease, () => this.#resync.run(trigger));
+    return runUnderOnly(this.#lease, () => this.#nodes.resync(trigger));
   }
 
   async #processStack(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
     // The stack is requeued when its recovery ends.
-    if (this.#recovery.isRecovering(stack)) return { kind: 'done' };
-    const result = await this.#stacks.reconcile(stack, triggers);
-    const snapshot = this.#getSnapshotIfReachable();
-    if (snapshot) await this.#backups.runIfDue(snapshot, stack);
+    if (this.#nodes.isRecovering(stack)) return { kind: 'done' };
+    const result = await this.#nodes.reconcile(stack, triggers);
+    const { snapshot } = this.#scope.revision;
+    if (snapshot && this.#nodes.isReachable(getNodeName(stack))) await this.#backups.runIfDue(snapshot, stack);
     return result;
-  }
-
-  /** Scheduled backups and drills pause while the engine is unreachable. */
-  #getSnapshotIfReachable(): FleetSnapshot | null {
-    return this.#monitor.isReachable ? this.#scope.revision.snapshot : null;
   }
 }

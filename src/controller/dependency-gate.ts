@@ -1,26 +1,20 @@
 // Holds a deploy back until the stacks that it depends on are deployed, and requeues it when they are.
 import type { Dependency } from '../core/plan/dependencies.ts';
-
-export interface DependencyGateOptions {
-  isReady(stack: string): boolean;
-  /** Whether the stack is queued or being reconciled; its Ready condition may then describe an older commit. */
-  isBusy(stack: string): boolean;
-  requeue(stack: string, provider: string): void;
-}
+import { getNodeName } from '../core/state/stack-id.ts';
+import type { ControllerScope } from './scope.ts';
 
 export class DependencyGate {
-  readonly #options: DependencyGateOptions;
+  readonly #scope: ControllerScope;
   readonly #waiting = new Map<string, Dependency>();
 
-  constructor(options: DependencyGateOptions) {
-    this.#options = options;
+  constructor(scope: ControllerScope) {
+    this.#scope = scope;
   }
 
-  /** Returns the first dependency that is not met yet, or null. */
-  findBlocker(dependencies: readonly Dependency[]): Dependency | null {
-    return (
-      dependencies.find((dependency) => this.#options.isBusy(dependency.stack) || !this.#isMet(dependency)) ?? null
-    );
+  /** Returns the first dependency that is not met yet, or null. A busy stack's status may describe an older commit. */
+  findBlocker(stack: string, dependencies: readonly Dependency[]): Dependency | null {
+    const { queue } = this.#scope;
+    return dependencies.find((dependency) => queue.isBusy(dependency.stack) || !this.#isMet(stack, dependency)) ?? null;
   }
 
   /** Records which dependency the stack waits for, so that `release` requeues it. */
@@ -31,14 +25,29 @@ export class DependencyGate {
 
   /** Call after each reconcile of `provider`. Even a failed deploy may have created the missing network or volume. */
   release(provider: string): void {
-    for (const [stack, blocker] of this.#waiting) {
-      if (blocker.stack !== provider || (blocker.kind === 'declared' && !this.#isMet(blocker))) continue;
-      this.#waiting.delete(stack);
-      this.#options.requeue(stack, provider);
-    }
+    for (const [stack, blocker] of this.#waiting)
+      if (blocker.stack === provider && (blocker.kind !== 'declared' || this.#isMet(stack, blocker)))
+        this.#requeue(stack, provider);
   }
 
-  #isMet({ stack, kind }: Dependency): boolean {
-    return kind === 'co-creator' || this.#options.isReady(stack);
+  /** Call this when the status of a node's stacks has changed without a reconcile. */
+  releaseOtherNodes(node: string): void {
+    for (const [stack, blocker] of this.#waiting)
+      if (getNodeName(blocker.stack) === node && getNodeName(stack) !== node && !this.findBlocker(stack, [blocker]))
+        this.#requeue(stack, blocker.stack);
+  }
+
+  #requeue(stack: string, provider: string): void {
+    this.#waiting.delete(stack);
+    this.#scope.queue.add(stack, `provider ${provider} is ready`);
+  }
+
+  #isMet(dependent: string, { stack, kind }: Dependency): boolean {
+    const { deps, revision } = this.#scope;
+    if (kind === 'co-creator') return true;
+    const ready = deps.store.conditions(stack).find(({ type }) => type === 'Ready');
+    // The resync of another node may not have reached this commit yet.
+    const mayLag = getNodeName(stack) !== getNodeName(dependent) && !revision.isRequestStack(stack);
+    return ready?.status === 'True' && (!mayLag || ready.revision === revision.commit);
   }
 }

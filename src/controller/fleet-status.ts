@@ -1,4 +1,4 @@
-// Keeps the Ready condition of the whole fleet, which reflects the source and the engine.
+// Keeps the Ready condition of the whole fleet, which reflects the source and the nodes.
 import type { Fault } from '../core/fault.ts';
 import type { Condition } from '../core/status/condition.ts';
 import { readRewrittenTip } from '../operations/source/accept-revision.ts';
@@ -23,7 +23,8 @@ function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean):
 
 export class FleetStatus {
   readonly #scope: ControllerScope;
-  #engineError: Fault | null = null;
+  /** The description of each node's outage. */
+  readonly #outages = new Map<string, string>();
   /** The error of the last fetch. It is null after a success and undefined before the first fetch. */
   #sourceError: Fault | null | undefined;
 
@@ -36,8 +37,10 @@ export class FleetStatus {
     this.#update();
   }
 
-  setEngineError(fault: Fault | null): void {
-    this.#engineError = fault;
+  /** Null ends the node's outage. */
+  setOutage(node: string, message: string | null): void {
+    if (message === null) this.#outages.delete(node);
+    else this.#outages.set(node, message);
     this.#update();
   }
 
@@ -47,16 +50,15 @@ export class FleetStatus {
     const before = store.conditions(FLEET).find((condition) => condition.type === 'Ready');
     // Until the first fetch, the source error stored before the restart remains valid.
     if (this.#sourceError === undefined && before?.status === 'False') return;
-    const fault = this.#sourceError ?? this.#engineError;
     const [status, reason] = this.#sourceError
       ? (['False', REJECTION_REASONS[this.#sourceError.code] ?? 'SourceUnreachable'] as const)
-      : this.#engineError
+      : this.#outages.size > 0
         ? (['Unknown', 'EngineUnreachable'] as const)
         : (['True', 'Succeeded'] as const);
-    const message = fault ? redact(fault.message) : '';
-    // Each newly rejected commit gets an event. A connection error whose text changes does not.
-    const isNewRejection = reason === 'NotVerified' && before?.message !== message;
-    if (before?.status === status && before.reason === reason && !isNewRejection) return;
+    const message = redact(this.#sourceError?.message ?? [...this.#outages.values()].join('; '));
+    // Each newly rejected commit gets an event. A source error whose text changes does not.
+    const hasNewMessage = (reason === 'NotVerified' || reason === 'EngineUnreachable') && before?.message !== message;
+    if (before?.status === status && before.reason === reason && !hasNewMessage) return;
     const condition: Condition = {
       type: 'Ready',
       status,

@@ -1,4 +1,4 @@
-// Removes the job containers and pre-restore data whose retention period has ended.
+// Removes a node's job containers and pre-restore data whose retention period has ended.
 
 import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
 import { removeUnusedBuiltImages } from '../operations/images/built-images.ts';

@@ -1,19 +1,18 @@
-// Runs the scheduled registry checks, one stack at a time, and queues the stacks that have a new image.
+// Runs a node's scheduled registry checks, one stack at a time, and queues the stacks that have a new image.
 import { formatImage } from '../core/state/image-pin.ts';
 import { checkRegistry, type ImageCheckResult, isImageCheckDue } from '../operations/images/check-registry.ts';
-import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
-import type { ControllerScope } from './scope.ts';
+import type { ControllerScope, NodeScope } from './scope.ts';
 
 /** How often the controller looks for due checks. */
 export const IMAGE_CHECK_MS = 30_000;
 
 /** Never throws. A check that was interrupted stays due. */
-export async function runDueImageChecks(scope: ControllerScope, snapshot: FleetSnapshot | null): Promise<void> {
-  const { ctx, queue, reporter, stop } = scope;
+export async function runDueImageChecks(scope: NodeScope): Promise<void> {
+  const { ctx, revision, queue, reporter, stop, nodes, node, owns } = scope;
   const digests = new Map<string, Promise<string>>();
-  for (const stack of snapshot?.fleet.stacks.values() ?? []) {
+  for (const stack of revision.snapshot?.fleet.stacks.values() ?? []) {
     try {
-      if (stop.aborted || !isImageCheckDue(ctx, stack)) continue;
+      if (stop.aborted || !owns(stack.name) || !nodes.isReachable(node) || !isImageCheckDue(ctx, stack)) continue;
       const result = await checkRegistry(ctx.forStack(stack), stack.name, digests, stop);
       reportCheck(scope, stack.name, result);
       if (result.found.length > 0) queue.add(stack.name, 'new image');

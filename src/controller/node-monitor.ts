@@ -1,13 +1,17 @@
-// Watches the engine: queues the stacks that its events affect, and reports outages.
+// Watches one node's engine: queues the stacks that its events affect, and reports outages.
 import { matchesContainerId } from '../core/diff/namespaces.ts';
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { listJoinedContainers } from '../core/diff/shared-mounts.ts';
-import { asFault, type Fault } from '../core/fault.ts';
+import { asFault, Fault } from '../core/fault.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
-import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { isInInventory } from '../operations/lifecycle/inventory.ts';
+import { LOCAL_NODE } from '../core/state/placement.ts';
+import { formatStackId, getProjectName } from '../core/state/stack-id.ts';
+import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
-import type { ControllerScope } from './scope.ts';
+import type { NodeScope } from './scope.ts';
+import { reportStackOutages } from './stack-outage.ts';
+import { raceSignal, waitAtMost } from './wait.ts';
 import { watchEngine } from './watch/engine.ts';
 
 /** The container events that affect other containers that share its namespaces. */
@@ -19,35 +23,87 @@ const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((acti
 const RESYNC_EVENTS =
   /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import)|container (connected|overflow|unreadable))/;
 
+export interface NodeListener {
+  /** Called when the node answers for the first time, and when an outage ends. */
+  onReachable(): void;
+  /** Called after every failure to reach the node. */
+  onOutage(): void;
+}
+
 export class NodeMonitor {
-  readonly #scope: ControllerScope;
+  readonly #scope: NodeScope;
   readonly #fleetStatus: FleetStatus;
-  #engineError: Fault | null = null;
+  readonly #listener: NodeListener;
+  #outage: Fault | null = null;
+  #isOutageAnnounced = false;
+  #hasAnswered: boolean;
+  /** Aborted during an outage. */
+  #lost = new AbortController();
+  #eventStream = new AbortController();
   /** For each stack, the external containers whose namespaces it shares, as of the last resync. */
   #externalContainers: ReadonlyMap<string, readonly string[]> = new Map();
 
-  constructor(scope: ControllerScope, fleetStatus: FleetStatus) {
+  constructor(scope: NodeScope, fleetStatus: FleetStatus, listener: NodeListener) {
     this.#scope = scope;
     this.#fleetStatus = fleetStatus;
+    this.#listener = listener;
+    this.#hasAnswered = scope.isOnlyNode;
   }
 
   get isReachable(): boolean {
-    return this.#engineError === null;
+    return this.#hasAnswered && this.#outage === null;
+  }
+
+  get outage(): Fault | null {
+    return this.#outage;
+  }
+
+  /** Aborts when the next outage begins, and is aborted during one. */
+  get lost(): AbortSignal {
+    return this.#lost.signal;
   }
 
   /** Follows the engine's events until the controller stops. */
-  watch(resync: (trigger: string) => Promise<void>): Promise<void> {
-    const { deps, queue, revision, stop } = this.#scope;
-    return watchEngine(deps.engine, deps.clock, stop, {
-      onEvent: (project, eventType, container) => {
-        if (container && NAMESPACE_EVENTS.has(eventType))
-          for (const dependent of this.#listNamespaceDependents(container)) queue.hint(dependent, 'engine');
-        if (project !== '' && revision.isManaged(project)) queue.hint(project, 'engine');
-        else if (project === '' && RESYNC_EVENTS.test(eventType)) void resync(eventType);
-      },
-      onDisconnect: (error) => this.reportError(error),
-      onConnect: () => void resync('engine connected'),
-    });
+  async watch(resync: (trigger: string) => Promise<void>): Promise<void> {
+    const { deps, queue, revision, stop, node } = this.#scope;
+    while (!stop.aborted) {
+      this.#eventStream = new AbortController();
+      await watchEngine(deps.engine, deps.clock, AbortSignal.any([stop, this.#eventStream.signal]), {
+        onEvent: (project, eventType, container) => {
+          if (container && NAMESPACE_EVENTS.has(eventType))
+            for (const dependent of this.#listNamespaceDependents(container)) queue.hint(dependent, 'engine');
+          const stack = formatStackId(project, node);
+          if (project !== '' && revision.isManaged(stack)) queue.hint(stack, 'engine');
+          else if (project === '' && RESYNC_EVENTS.test(eventType)) void resync(eventType);
+        },
+        onDisconnect: (error) => this.reportError(error),
+        onConnect: () => void resync('engine connected'),
+      });
+    }
+  }
+
+  /** An event stream whose packets are dropped never fails by itself, even after its node has rebooted. */
+  reopenEventStream(): void {
+    this.#eventStream.abort();
+  }
+
+  /** Inspects the containers of these stacks. A shutdown does not wait for the result. */
+  observe(stacks: readonly string[]): Promise<ObservedIndex> {
+    return raceSignal(this.#scope.ctx.observer.observe(stacks.map(getProjectName)), this.#scope.stop);
+  }
+
+  /** Returns null if the engine answers in time, and otherwise the error. */
+  async probe(timeoutMs: number, signal: AbortSignal): Promise<Fault | null> {
+    const { engine, clock } = this.#scope.deps;
+    const call = new AbortController();
+    try {
+      if (await waitAtMost(clock, timeoutMs, raceSignal(engine.info(call.signal), signal))) return null;
+      return new Fault('ENGINE_UNREACHABLE', `the Docker engine did not respond within ${timeoutMs / 1000} s`);
+    } catch (error) {
+      return asFault(error, 'ENGINE_UNREACHABLE');
+    } finally {
+      call.abort();
+    }
   }
 
   trackExternalContainers(evaluations: readonly StackEvaluation[]): void {
@@ -62,43 +118,45 @@ export class NodeMonitor {
   }
 
   /**
-   * Marks the declared stacks as Unknown. It does so on every failure, because a fetch may add stacks during the
-   * outage.
+   * Marks the node's stacks as Unknown. It does so on every failure, because a fetch may add stacks during the outage.
    */
   reportError(error: unknown): void {
-    if (this.#scope.stop.aborted) return;
+    const { deps, revision, reporter, stop, node, isOnlyNode, owns } = this.#scope;
+    if (stop.aborted) return;
     const fault = asFault(error, 'ENGINE_UNREACHABLE');
-    const wasLost = this.#engineError !== null;
-    this.#engineError ??= fault;
-    const { stacks = new Map(), broken = new Map() } = this.#scope.revision.snapshot?.fleet ?? {};
-    for (const name of [...stacks.keys(), ...broken.keys(), ...this.#scope.revision.listRequestStacks()])
-      if (!this.#isOutageReported(name, fault))
-        this.#scope.reporter.updateStatus(name, null, { kind: 'unknown', fault });
-    this.#fleetStatus.setEngineError(this.#engineError);
-    if (!wasLost)
-      this.#scope.reporter.emit(FLEET, 'error', 'EngineUnreachable', this.#scope.deps.redact(fault.message));
+    const isNew = this.#outage?.code !== fault.code;
+    this.#outage = fault;
+    this.#lost.abort();
+    const stacks = revision.listManagedStacks().filter(owns);
+    reportStackOutages(this.#scope, stacks, fault);
+    // `local` exists without being configured, so a controller that only manages other nodes needs no engine.
+    const isUnused =
+      node === LOCAL_NODE &&
+      !isOnlyNode &&
+      stacks.length === 0 &&
+      !listInventory(deps).some(({ stack }) => owns(stack));
+    const message = isOnlyNode ? fault.message : `node ${node}: ${fault.message}`;
+    if (isUnused) this.#fleetStatus.setOutage(node, null);
+    else if (!this.#isOutageAnnounced || (isNew && !isOnlyNode)) this.#fleetStatus.setOutage(node, message);
+    if (!isUnused && !this.#isOutageAnnounced) reporter.emit(FLEET, 'error', 'EngineUnreachable', deps.redact(message));
+    this.#isOutageAnnounced = !isUnused;
+    this.#listener.onOutage();
   }
 
   /** Call this after a successful observation. It ends an outage, if there is one. */
   reportReachable(): void {
+    const { reporter, node, isOnlyNode } = this.#scope;
     if (this.isReachable) return;
-    this.#engineError = null;
-    this.#fleetStatus.setEngineError(this.#engineError);
-    this.#scope.reporter.emit(FLEET, 'info', 'EngineRecovered', 'the engine is reachable again');
-  }
-
-  /**
-   * Whether the outage needs no status update: it is already reported, or the stack is invalid and was never deployed.
-   */
-  #isOutageReported(name: string, fault: Fault): boolean {
-    const { store } = this.#scope.deps;
-    if (this.#scope.revision.snapshot?.fleet.broken.has(name) && !isInInventory(this.#scope.deps, name)) return true;
-    const ready = store.conditions(name).find((condition) => condition.type === 'Ready');
-    return (
-      ready?.status === 'Unknown' &&
-      ready.reason === FAULT_REASONS[fault.code] &&
-      ready.revision === this.#scope.revision.snapshot?.revision.commit
-    );
+    if (this.#outage) this.#lost = new AbortController();
+    this.#outage = null;
+    this.#hasAnswered = true;
+    if (this.#isOutageAnnounced) {
+      this.#isOutageAnnounced = false;
+      this.#fleetStatus.setOutage(node, null);
+      const subject = isOnlyNode ? 'the engine' : `node ${node}`;
+      reporter.emit(FLEET, 'info', 'EngineRecovered', `${subject} is reachable again`);
+    }
+    this.#listener.onReachable();
   }
 
   /** Lists the stacks that share a namespace of this container. A Compose file may refer to it by name or by ID. */

@@ -1,4 +1,4 @@
-// Prunes the stacks that git no longer declares, unless the guard or other work on them prevents it.
+// Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
 import type { Applied } from '../core/state/applied.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
@@ -10,22 +10,24 @@ import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { Recovery } from './recovery.ts';
-import { type ControllerScope, RETRY_MS } from './scope.ts';
+import { type NodeScope, RETRY_MS } from './scope.ts';
 
 export class Pruner {
-  readonly #scope: ControllerScope;
+  readonly #scope: NodeScope;
   readonly #deploys: ActiveDeploys;
   readonly #recovery: Recovery;
 
-  constructor(scope: ControllerScope, deploys: ActiveDeploys, recovery: Recovery) {
+  constructor(scope: NodeScope, deploys: ActiveDeploys, recovery: Recovery) {
     this.#scope = scope;
     this.#deploys = deploys;
     this.#recovery = recovery;
   }
 
   async prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
-    const { deps, ctx, queue, reporter, stop, abort } = this.#scope;
-    const { removable, guard, digest } = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
+    const { deps, ctx, queue, reporter, stop, abort, owns } = this.#scope;
+    const plan = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
+    const { guard, digest } = plan;
+    const removable = plan.removable.filter(({ stack }) => owns(stack));
     if (guard !== null) {
       const message = `${guard}; run \`windlass prune --confirm ${digest}\``;
       for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });
@@ -36,7 +38,11 @@ export class Pruner {
       revision: snapshot.revision.commit,
       signal: abort,
       stop,
-      shouldKeep: (applied) => this.#deferToSuccessor(applied, handovers) || this.#deferToOtherWork(applied, trigger),
+      // A commit that arrived meanwhile may declare the stack again.
+      shouldKeep: (applied) =>
+        this.#scope.revision.isManaged(applied.stack) ||
+        this.#deferToSuccessor(applied, handovers) ||
+        this.#deferToOtherWork(applied, trigger),
       onEvent: (event) => reporter.logEvent(event),
     });
     // Another process is removing or changing the stack, so check again later.

@@ -12,8 +12,10 @@ export type ReconcileResult =
 
 export interface QueueOptions {
   readonly clock: Clock;
-  /** The most keys processed at once. */
+  /** The most keys of one group that are processed at once. */
   readonly concurrency: number;
+  /** Work that hangs in one group does not delay the others. */
+  readonly getGroup: (key: string) => string;
   readonly delayMs: (failures: number, random: number) => number;
   readonly work: (key: string, triggers: ReadonlySet<string>) => Promise<ReconcileResult>;
   readonly onError: (key: string, error: unknown) => void;
@@ -40,7 +42,9 @@ export class Queue {
   /** For each key, the value of `#ended` after its last work. */
   readonly #endedAt = new Map<string, number>();
   #ended = 0;
-  #idleListeners: (() => void)[] = [];
+  /** The number of keys being processed, by group. */
+  readonly #inFlight = new Map<string, number>();
+  readonly #idleListeners = new Map<string, PromiseWithResolvers<void>>();
   #closed = false;
 
   constructor(options: QueueOptions) {
@@ -131,27 +135,35 @@ export class Queue {
     return this.#processing.has(key) || this.#dirty.has(key);
   }
 
-  /** Resolves when no key is running or queued. Delayed keys do not count. */
-  idle(): Promise<void> {
-    if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) return Promise.resolve();
-    return new Promise((resolve) => this.#idleListeners.push(resolve));
+  /** Whether no key of the group is running or queued. Delayed keys do not count. */
+  isIdle(group: string): boolean {
+    return !this.#inFlight.get(group);
   }
 
-  /** Starts no new work, and resolves when the running work has ended. */
-  close(): Promise<void> {
+  idle(group: string): Promise<void> {
+    if (this.isIdle(group)) return Promise.resolve();
+    const listener = this.#idleListeners.get(group) ?? Promise.withResolvers<void>();
+    this.#idleListeners.set(group, listener);
+    return listener.promise;
+  }
+
+  /** Starts no new work. Use `idle` to wait for the running work. */
+  close(): void {
     this.#closed = true;
     for (const timer of this.#timers.values()) timer.abort();
     this.#timers.clear();
     for (const { timer } of this.#hintTimers.values()) timer.abort();
     this.#hintTimers.clear();
     this.#dirty.clear();
-    return this.idle();
   }
 
   #startWorkers(): void {
     for (const [key, { triggers, isHint }] of this.#dirty) {
-      if (this.#closed || this.#processing.size >= this.#options.concurrency) return;
-      if (this.#processing.has(key)) continue;
+      if (this.#closed) return;
+      const group = this.#options.getGroup(key);
+      const inFlight = this.#inFlight.get(group) ?? 0;
+      if (inFlight >= this.#options.concurrency || this.#processing.has(key)) continue;
+      this.#inFlight.set(group, inFlight + 1);
       this.#dirty.delete(key);
       this.#processing.add(key);
       if (isHint && this.failures(key) > 0) this.#early.add(key);
@@ -167,14 +179,16 @@ export class Queue {
       this.#options.onError(key, error);
       result = { kind: 'backoff' };
     }
+    const group = this.#options.getGroup(key);
+    this.#inFlight.set(group, (this.#inFlight.get(group) ?? 1) - 1);
     this.#processing.delete(key);
     this.#endedAt.set(key, ++this.#ended);
     if (!this.#early.delete(key)) this.#schedule(key, result);
     if (!this.isBusy(key)) this.#options.onIdle?.(key);
     this.#startWorkers();
-    if (this.#processing.size === 0 && (this.#dirty.size === 0 || this.#closed)) {
-      for (const resolve of this.#idleListeners) resolve();
-      this.#idleListeners = [];
+    if (this.isIdle(group)) {
+      this.#idleListeners.get(group)?.resolve();
+      this.#idleListeners.delete(group);
     }
   }
 

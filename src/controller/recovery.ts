@@ -1,29 +1,29 @@
-// Finishes the work of crashed processes: open runs, interrupted hooks, quiesced services and restores.
+// Finishes the work of crashed processes on one node: interrupted hooks, quiesced services and restores.
 import { asFault, type Fault } from '../core/fault.ts';
 import { listQuiescedStacks } from '../operations/backup/quiesce.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
-import { closeAbandonedRuns, closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
 import {
   formatResumedPhase,
   listInterruptedStacks,
   resumeInterruptedWork,
 } from '../operations/lifecycle/resume-interrupted.ts';
 import { buildRestoreOptions } from '../operations/requests/request-operation.ts';
-import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
 import { isLocked } from '../state/leases.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { NodeMonitor } from './node-monitor.ts';
-import type { ControllerScope } from './scope.ts';
+import type { NodeScope } from './scope.ts';
 
 /** The retry delay for quiesced services that could not be restarted. */
 const UNQUIESCE_RETRY_MS = 60_000;
 
 export class Recovery {
-  /** Called when a resumed restore has ended, so that its request can continue. */
-  onRestoreEnded: () => void = () => {};
-  readonly #scope: ControllerScope;
+  readonly #scope: NodeScope;
   readonly #monitor: NodeMonitor;
+  /** Called when a resumed restore has ended, so that its request can continue. */
+  readonly #onRestoreEnded: () => void;
+  #starting: Promise<void> | null = null;
+  #hasStarted = false;
   /** The stacks whose interrupted hooks are being resumed. Nothing else may touch them until that ends. */
   readonly #recovering = new Map<string, Promise<void>>();
   /**
@@ -40,18 +40,23 @@ export class Recovery {
   /** Resolves after the first fetch, whether or not it succeeded. */
   readonly #firstFetch = Promise.withResolvers<void>();
 
-  constructor(scope: ControllerScope, monitor: NodeMonitor) {
+  constructor(scope: NodeScope, monitor: NodeMonitor, onRestoreEnded: () => void) {
+    this.#onRestoreEnded = onRestoreEnded;
     this.#scope = scope;
     this.#monitor = monitor;
   }
 
-  /** Call this before the first reconcile. Interrupted hooks are still being resumed when it returns. */
-  async start(): Promise<void> {
-    // The resync picks these stacks up again, because their attempts are stored.
-    closeRunsAtStartup(this.#scope.deps, (stack) => isLocked(this.#scope.deps, stack));
-    abandonInterruptedDrills(this.#scope.deps);
-    await this.#removeStaleHelpers();
-    this.#recoverAllStacks();
+  /** Call this before the first reconcile. Only the first call acts, and it does not wait for the resumed hooks. */
+  start(): Promise<void> {
+    this.#starting ??= this.#removeStaleHelpers().then(() => {
+      this.#hasStarted = true;
+      this.#recoverAllStacks();
+    });
+    return this.#starting;
+  }
+
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   isRecovering(stack: string): boolean {
@@ -73,16 +78,15 @@ export class Recovery {
    * job delays no other stack. If a recovery fails, the next operation on the stack retries it.
    */
   #recoverAllStacks(): void {
-    for (const stack of listInterruptedStacks(this.#scope.ctx)) this.#startRecovery(stack);
+    for (const stack of listInterruptedStacks(this.#scope.ctx).filter(this.#scope.owns)) this.#startRecovery(stack);
   }
 
-  /** Marks the runs of crashed processes as interrupted and restarts the services they quiesced. */
+  /** Restarts the services that crashed processes quiesced, and retries the restores that stopped in their switch. */
   recoverInterruptedWork(): void {
     const isBusy = (stack: string): boolean => isLocked(this.#scope.deps, stack) || this.#recovering.has(stack);
     try {
-      closeAbandonedRuns(this.#scope.deps, isBusy);
       const nowMs = this.#scope.deps.clock.nowMs();
-      const quiesced = this.#monitor.isReachable ? listQuiescedStacks(this.#scope.ctx) : [];
+      const quiesced = this.#monitor.isReachable ? listQuiescedStacks(this.#scope.ctx).filter(this.#scope.owns) : [];
       for (const stack of this.#unquiesceRetries.keys())
         if (!quiesced.includes(stack)) this.#unquiesceRetries.delete(stack);
       for (const stack of quiesced) {
@@ -91,7 +95,9 @@ export class Recovery {
         this.#startRecovery(stack);
       }
       // The users of half-switched data are down, so do not wait for the next resync, as after an engine restart.
-      const isSwitchStalled = this.#scope.deps.state.request.switchLocks.list().some(({ stack }) => !isBusy(stack));
+      const isSwitchStalled = this.#scope.deps.state.request.switchLocks
+        .list()
+        .some(({ stack }) => this.#scope.owns(stack) && !isBusy(stack));
       if (isSwitchStalled && this.#monitor.isReachable && this.#switchRetryMs <= nowMs) {
         this.#switchRetryMs = nowMs + UNQUIESCE_RETRY_MS;
         void this.resumeRestores();
@@ -143,10 +149,15 @@ export class Recovery {
 
   /** Resumes interrupted restores. Their stacks stay held until they end, so callers need not wait. Never throws. */
   async resumeRestores(): Promise<void> {
-    const { deps, reporter, stop } = this.#scope;
+    const { deps, reporter, stop, owns } = this.#scope;
     try {
       for (const { id, plan } of stop.aborted ? [] : listUnfinishedRestores(deps))
-        if (!this.#resuming.has(id) && !isRestoreRunning(deps, id) && !this.#recovering.has(plan.target))
+        if (
+          owns(plan.target) &&
+          !this.#resuming.has(id) &&
+          !isRestoreRunning(deps, id) &&
+          !this.#recovering.has(plan.target)
+        )
           this.#resuming.set(
             id,
             this.#resumeRestore(id, plan.target).finally(() => this.#resuming.delete(id)),
@@ -166,7 +177,7 @@ export class Recovery {
       reporter.logError(stack, asFault(error, 'RESTORE_FAILED').message);
     }
     queue.hint(stack, 'restore ended');
-    if (!listUnfinishedRestores(ctx.deps).some((restore) => restore.id === id)) this.onRestoreEnded();
+    if (!listUnfinishedRestores(ctx.deps).some((restore) => restore.id === id)) this.#onRestoreEnded();
   }
 
   /** Must run before volumes are staged or removed, because a leftover helper container keeps its volume in use. */

@@ -9,8 +9,8 @@ import type { ControllerScope } from './scope.ts';
 
 export interface RequestRunnerParts {
   readonly deploys: ActiveDeploys;
-  readonly recovery: Recovery;
-  readonly resync: Resync;
+  readonly recovery: Pick<Recovery, 'isRecovering'>;
+  readonly resync: Pick<Resync, 'run'>;
 }
 
 export interface RequestSource {

@@ -1,4 +1,4 @@
-// Evaluates all stacks against one observation, queues those that need work, and starts the prune.
+// Evaluates all stacks of a node against one observation, queues those that need work, and starts the prune.
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
@@ -15,17 +15,21 @@ import type { ActiveDeploys } from './active-deploys.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { Pruner } from './pruner.ts';
 import type { Recovery } from './recovery.ts';
-import type { ControllerScope } from './scope.ts';
+import type { NodeScope } from './scope.ts';
 
 export interface ResyncParts {
   readonly monitor: NodeMonitor;
   readonly deploys: ActiveDeploys;
   readonly recovery: Recovery;
   readonly pruner: Pruner;
+  /** Whether a stack of any node is being recovered. */
+  readonly isRecovering: (stack: string) => boolean;
+  /** Called when the status of the node's stacks has been updated. */
+  readonly onEvaluated: () => void;
 }
 
 export class Resync {
-  readonly #scope: ControllerScope;
+  readonly #scope: NodeScope;
   readonly #parts: ResyncParts;
   #resyncing: Promise<void> | null = null;
   #pendingResync: string | null = null;
@@ -33,7 +37,7 @@ export class Resync {
   /** The port and name conflicts of the last resync. A conflict between two new stacks only shows in a resync. */
   readonly #conflicts = new Map<string, Fault>();
 
-  constructor(scope: ControllerScope, parts: ResyncParts) {
+  constructor(scope: NodeScope, parts: ResyncParts) {
     this.#scope = scope;
     this.#parts = parts;
   }
@@ -78,8 +82,8 @@ export class Resync {
   }
 
   async #resyncOnce(trigger: string): Promise<void> {
-    const { deps, ctx, revision, queue } = this.#scope;
-    const { monitor, recovery, pruner } = this.#parts;
+    const { deps, ctx, revision, queue, owns } = this.#scope;
+    const { monitor, recovery, pruner, isRecovering, onEvaluated } = this.#parts;
     const { snapshot } = revision;
     if (!snapshot) return;
     updateRestoreHolds(deps, snapshot);
@@ -88,18 +92,18 @@ export class Resync {
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
     try {
-      const requestStacks = revision.listRequestStacks();
+      const names = revision.listManagedStacks().filter(owns);
       // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
-      const index = await ctx.observer.observe([...snapshot.fleet.stacks.keys(), ...requestStacks]);
-      monitor.reportReachable();
+      const index = await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name)));
+      await recovery.start();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
-      const names = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys(), ...requestStacks];
       evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
       handovers = await findAllHandovers(ctx, evaluations, index, outgoing.pruned);
     } catch (error) {
       monitor.reportError(error);
       return;
     }
+    monitor.reportReachable();
     // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
     if (this.#lastCommit !== snapshot.revision.commit)
       for (const { name } of evaluations) if (queue.isBusy(name)) queue.hint(name, trigger);
@@ -112,7 +116,10 @@ export class Resync {
         queue.hint(evaluation.name, trigger);
       else this.#queueOrReport(evaluation, restoring, trigger);
     }
-    deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || recovery.isRecovering(stack));
+    onEvaluated();
+    // The newer commit may declare what this one lacks. Its own resync follows.
+    if (revision.snapshot !== snapshot) return;
+    deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || isRecovering(stack));
     await pruner.prune(snapshot, trigger, handovers);
   }
 

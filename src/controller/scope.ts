@@ -8,14 +8,29 @@ import type { Reporter } from './reporter.ts';
 /** The retry delay after an internal error or a locked stack. It is shorter than the usual poll interval. */
 export const RETRY_MS = 5_000;
 
+export interface NodeStates {
+  /** False during an outage. If there are several nodes, it is also false until the node's first resync. */
+  isReachable(node: string): boolean;
+}
+
 export interface ControllerScope {
   readonly deps: Dependencies;
   readonly ctx: OperationContext;
   readonly revision: ActiveRevision;
   readonly queue: Queue;
   readonly reporter: Reporter;
+  readonly nodes: NodeStates;
   /** Aborted at shutdown: running steps finish, and no new work starts. */
   readonly stop: AbortSignal;
   /** Aborted by a second signal. It also cancels the running steps. */
   readonly abort: AbortSignal;
+}
+
+/** The scope of one node's parts. Its `deps` and `ctx` act on that node. */
+export interface NodeScope extends ControllerScope {
+  readonly node: string;
+  /** Whether no other node is configured, so that waiting for this one delays nothing else. */
+  readonly isOnlyNode: boolean;
+  /** Whether the stack belongs to this node. */
+  readonly owns: (stack: string) => boolean;
 }

@@ -1,25 +1,22 @@
 // Does the controller's work once, in order, for `windlass run --once`.
 
+import { getNodeName } from '../core/state/stack-id.ts';
 import { nextHealMs } from '../core/status/heal-backoff.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLocked } from '../state/leases.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { DrillSchedule } from './drill-schedule.ts';
-import { collectGarbage } from './garbage-collector.ts';
 import { runDueImageChecks } from './image-schedule.ts';
-import type { NodeMonitor } from './node-monitor.ts';
-import type { Recovery } from './recovery.ts';
+import type { NodeController } from './node-controller.ts';
+import type { Nodes } from './nodes.ts';
 import type { Replication } from './replication.ts';
-import type { Resync } from './resync.ts';
 import type { ControllerScope } from './scope.ts';
 import type { SourceReconciler } from './source-reconciler.ts';
 
 export interface SinglePassParts {
-  readonly monitor: NodeMonitor;
-  readonly recovery: Recovery;
+  readonly nodes: Nodes;
   readonly source: SourceReconciler;
-  readonly resync: Resync;
   readonly backups: BackupSchedule;
   readonly drills: DrillSchedule;
   readonly replication: Replication;
@@ -43,27 +40,40 @@ export class SinglePass {
     this.#parts = parts;
   }
 
+  /** Call this after the nodes have been started. */
   async run(): Promise<void> {
-    const { deps } = this.#scope;
-    const { monitor, recovery, source, resync, backups, drills, replication } = this.#parts;
-    await recovery.start();
-    await drills.cleanUp();
-    // The other stacks are reconciled meanwhile.
-    void recovery.resumeRestores();
+    const { nodes, source } = this.#parts;
     await this.#runStep(() => source.refresh(TRIGGER));
+    const prompt = this.#listReachable();
+    await this.#runDueWork();
+    // The other nodes have not waited for those that were slow to answer.
+    await Promise.all(nodes.all.map((node) => node.waitWhileReachable(node.idle())));
+    if (nodes.all.length > 1 && this.#listReachable().some((node) => !prompt.includes(node))) await this.#runDueWork();
+  }
+
+  async #runDueWork(): Promise<void> {
+    const { deps } = this.#scope;
+    const { nodes, source, backups, drills, replication } = this.#parts;
     await this.#waitForStartingStacks();
-    await this.#runOnEngine((snapshot) => runDueImageChecks(this.#scope, snapshot));
+    await this.#runOnNodes(({ scope }) => runDueImageChecks(scope));
     // A request waits while its stack is being deployed, and runs only directly after a fetch.
     if (deps.trust?.anchor) await this.#runStep(() => source.refresh(TRIGGER));
     // No engine events are watched, so this finds the effects of one stack's deploy on the others.
-    await this.#runStep(() => resync.run(TRIGGER));
+    await this.#runStep(() => nodes.resync(TRIGGER));
     await this.#waitForStartingStacks();
-    const { fleet } = this.#scope.revision.snapshot ?? {};
-    for (const name of fleet ? [...fleet.layers.flat(), ...fleet.broken.keys()] : [])
-      await this.#runOnEngine((snapshot) => backups.runIfDue(snapshot, name));
+    await this.#runOnNodes(async ({ scope, monitor }, snapshot) => {
+      for (const name of [...snapshot.fleet.layers.flat(), ...snapshot.fleet.broken.keys()].filter(scope.owns))
+        if (monitor.isReachable) await this.#runStep(() => backups.runIfDue(snapshot, name));
+    });
     await this.#runStep(() => replication.runDue());
-    await this.#runOnEngine((snapshot) => drills.runDue(snapshot));
-    await this.#runOnEngine(() => collectGarbage(this.#scope, monitor));
+    // Drills share one lease, so they cannot run on several nodes at once.
+    for (const node of nodes.all)
+      await this.#runOnNodes(({ scope }, snapshot) => drills.runDue(snapshot, [scope.node]), [node]);
+    await this.#runOnNodes((node) => node.collectGarbage());
+  }
+
+  #listReachable(): readonly NodeController[] {
+    return this.#parts.nodes.all.filter(({ monitor }) => monitor.isReachable);
   }
 
   /** Runs the step and all the work that follows from it. */
@@ -73,22 +83,27 @@ export class SinglePass {
     await this.#drain();
   }
 
-  async #runOnEngine(step: (snapshot: FleetSnapshot) => Promise<void>): Promise<void> {
+  async #runOnNodes(
+    step: (node: NodeController, snapshot: FleetSnapshot) => Promise<void>,
+    nodes = this.#parts.nodes.all,
+  ): Promise<void> {
     const { snapshot } = this.#scope.revision;
-    if (snapshot && this.#parts.monitor.isReachable) await this.#runStep(() => step(snapshot));
+    if (!snapshot) return;
+    await this.#runStep(async () => {
+      const reachable = nodes.filter(({ monitor }) => monitor.isReachable);
+      await Promise.all(reachable.map((node) => node.waitWhileReachable(node.track(step(node, snapshot)))));
+    });
   }
 
   /** Each of these parts can start work in the others, so all must be idle at the same time. */
   async #drain(): Promise<void> {
-    const { queue } = this.#scope;
-    const { recovery, source, resync } = this.#parts;
+    const { nodes, source } = this.#parts;
+    const listAwaited = () => nodes.all.filter(({ scope, monitor }) => scope.isOnlyNode || monitor.isReachable);
     do {
       await source.idle();
       await source.requests.idle();
-      await recovery.idle();
-      await resync.idle();
-      await queue.idle();
-    } while (source.isRunning || source.requests.isRunning || resync.isRunning);
+      await Promise.all(listAwaited().map((node) => node.waitWhileReachable(node.idle())));
+    } while (source.isRunning || source.requests.isRunning || listAwaited().some(({ isBusy }) => isBusy));
   }
 
   /** The queue's own timers check these stacks again. */
@@ -102,8 +117,8 @@ export class SinglePass {
   }
 
   #isAboutToChange(name: string): boolean {
-    const { deps, queue } = this.#scope;
-    if (queue.failures(name) > 0 || isLocked(deps, name)) return false;
+    const { deps, queue, nodes } = this.#scope;
+    if (!nodes.isReachable(getNodeName(name)) || queue.failures(name) > 0 || isLocked(deps, name)) return false;
     const reasons = new Map(deps.store.conditions(name).map(({ type, reason }) => [type, reason]));
     if (reasons.get('Ready') === 'Superseded') return true;
     if (reasons.get('Ready') === 'DriftDetected') {

@@ -7,16 +7,14 @@ import { getRevisionVerification } from '../operations/source/verify-revision.ts
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { FleetStatus } from './fleet-status.ts';
 import { Mutex } from './mutex.ts';
-import type { Recovery } from './recovery.ts';
+import type { Nodes } from './nodes.ts';
 import { RequestRunner } from './request-runner.ts';
-import type { Resync } from './resync.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
 export interface SourceReconcilerParts {
   readonly fleetStatus: FleetStatus;
   readonly deploys: ActiveDeploys;
-  readonly recovery: Recovery;
-  readonly resync: Resync;
+  readonly nodes: Nodes;
 }
 
 export class SourceReconciler {
@@ -33,11 +31,16 @@ export class SourceReconciler {
   constructor(scope: ControllerScope, parts: SourceReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
-    this.requests = new RequestRunner(scope, parts, {
-      lock: this.#lock,
-      isCurrent: () => this.#isSourceCurrent,
-      refresh: (trigger) => this.refresh(trigger),
-    });
+    const { deploys, nodes } = parts;
+    this.requests = new RequestRunner(
+      scope,
+      { deploys, recovery: nodes, resync: { run: (trigger) => nodes.resync(trigger) } },
+      {
+        lock: this.#lock,
+        isCurrent: () => this.#isSourceCurrent,
+        refresh: (trigger) => this.refresh(trigger),
+      },
+    );
   }
 
   /** Fetches the source, and resyncs if the tip moved. Calls made during a refresh are merged into one more refresh. */
@@ -50,8 +53,8 @@ export class SourceReconciler {
       try {
         do {
           this.#fetchAgain = false;
-          await this.#lock.run(() => this.#fetch(trigger)).finally(() => this.#parts.recovery.endWaitForSource());
-          await this.#reconcileHostChanges();
+          await this.#lock.run(() => this.#fetch(trigger)).finally(() => this.#parts.nodes.endWaitForSource());
+          await this.#parts.nodes.reconcileHostChanges();
           await this.requests.start(trigger);
         } while (this.#fetchAgain && !this.#scope.stop.aborted);
       } catch (error) {
@@ -82,7 +85,7 @@ export class SourceReconciler {
 
   async #fetch(trigger: string): Promise<void> {
     const { deps, revision, queue, stop } = this.#scope;
-    const { fleetStatus, deploys, resync } = this.#parts;
+    const { fleetStatus, deploys, nodes } = this.#parts;
     this.#isSourceCurrent = false;
     let tip: string | null;
     try {
@@ -111,7 +114,7 @@ export class SourceReconciler {
     }
     if (rejection && before) {
       // The resync updates the Verified condition of each stack.
-      if (rejection.code === 'NOT_VERIFIED') await resync.run(trigger);
+      if (rejection.code === 'NOT_VERIFIED') await nodes.resync(trigger);
       return;
     }
     if (!revision.snapshot) return;
@@ -120,7 +123,7 @@ export class SourceReconciler {
     if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
-    await resync.run(trigger);
+    await nodes.resync(trigger);
   }
 
   /** Whether the tip is already in effect and need not be read again. */
@@ -156,16 +159,5 @@ export class SourceReconciler {
     const { revision } = this.#scope;
     await revision.loadPendingRestores(snapshot.revision.commit);
     revision.snapshot = snapshot;
-  }
-
-  /** An edited host file acts like a commit: it also ends the backoff of the stacks that use it. */
-  async #reconcileHostChanges(): Promise<void> {
-    const trigger = 'host file changed';
-    const stacks = await this.#scope.ctx.resolver.hostWatch.takeChanged();
-    for (const name of stacks) {
-      this.#scope.queue.resetBackoff(name);
-      if (this.#scope.queue.isBusy(name)) this.#scope.queue.add(name, trigger);
-    }
-    if (stacks.length > 0) await this.#parts.resync.run(trigger);
   }
 }

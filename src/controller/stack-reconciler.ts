@@ -24,14 +24,14 @@ import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
-import { DependencyGate } from './dependency-gate.ts';
+import type { DependencyGate } from './dependency-gate.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import { PartialHealer } from './partial-healer.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { Recovery } from './recovery.ts';
 import { RestoredHealer } from './restored-healer.ts';
 import type { Resync } from './resync.ts';
-import { type ControllerScope, RETRY_MS } from './scope.ts';
+import { type NodeScope, RETRY_MS } from './scope.ts';
 import { WorkerSlots } from './worker-slots.ts';
 
 export interface StackReconcilerParts {
@@ -39,6 +39,9 @@ export interface StackReconcilerParts {
   readonly deploys: ActiveDeploys;
   readonly recovery: Recovery;
   readonly resync: Resync;
+  readonly dependencyGate: DependencyGate;
+  /** Called when a stack's first deploy has succeeded. */
+  readonly onInstalled: (stack: string) => void;
   readonly progress: ((stack: string) => Observer) | undefined;
 }
 
@@ -65,31 +68,20 @@ const isAtAppliedState = ({ applied, resolved, diff }: EvaluatedStack): boolean 
   resolved.desired.digest === applied?.desired.digest && diff.situation !== 'update';
 
 export class StackReconciler {
-  readonly #scope: ControllerScope;
+  readonly #scope: NodeScope;
   readonly #parts: StackReconcilerParts;
   readonly #slots: WorkerSlots;
   readonly #partialHealer: PartialHealer;
   readonly #restoredHealer: RestoredHealer;
   /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
   readonly #blockages = new Map<string, Blockage>();
-  readonly #dependencyGate = new DependencyGate({
-    isReady: (stack) =>
-      this.#scope.deps.store.conditions(stack).some(({ type, status }) => type === 'Ready' && status === 'True'),
-    isBusy: (stack) => this.#scope.queue.isBusy(stack),
-    requeue: (stack, provider) => this.#scope.queue.add(stack, `provider ${provider} is ready`),
-  });
 
-  constructor(scope: ControllerScope, parts: StackReconcilerParts) {
+  constructor(scope: NodeScope, parts: StackReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
     this.#partialHealer = new PartialHealer(scope);
     this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
     this.#slots = new WorkerSlots(scope.deps.settings.concurrency);
-  }
-
-  /** Call this when a stack has left the queue. It requeues the stacks that waited for it. */
-  releaseDependents(stack: string): void {
-    this.#dependencyGate.release(stack);
   }
 
   async reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
@@ -120,7 +112,7 @@ export class StackReconciler {
     let index: ObservedIndex;
     const wasLocked = isLockedExclusively(deps, name);
     try {
-      index = await ctx.observer.observe([name]);
+      index = await monitor.observe([name]);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
       monitor.reportError(error);
@@ -171,7 +163,7 @@ export class StackReconciler {
     if (!blockage || !applied) return DONE;
     let index: ObservedIndex;
     try {
-      index = await ctx.observer.observe([run.name]);
+      index = await this.#parts.monitor.observe([run.name]);
     } catch (error) {
       this.#parts.monitor.reportError(error);
       return DONE;
@@ -216,13 +208,13 @@ export class StackReconciler {
       evaluated.resolved.desired.digest,
       evaluated.attempt?.operation ?? 'deploy',
     );
-    const blocker = this.#dependencyGate.findBlocker(evaluated.dependencies);
+    const blocker = this.#parts.dependencyGate.findBlocker(name, evaluated.dependencies);
     const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker?.stack);
     const decision = decide(facts, CONTROLLER_POLICY);
     const grace = this.#partialHealer.trackStops(evaluated);
     if (decision.kind === 'skip') return reporter.updateStatus(name, evaluated, decision.outcome);
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
-    if (decision.kind !== 'heal') this.#dependencyGate.setBlocker(name, blocker);
+    if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
     const request = decision.kind === 'deploy' ? findClaimingRequest(deps, name) : null;
     // The resync that follows the request deploys the stack.
@@ -307,6 +299,7 @@ export class StackReconciler {
     const result = reporter.updateStatus(name, current, outcome, run.commit);
     if (result.kind === 'backoff' && current)
       this.#blockages.set(name, { evaluated: current, outcome, commit: run.commit });
+    if (fault === null && !evaluated.applied) this.#parts.onInstalled(name);
     if (fault === null)
       for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)
         if (listDeclaredDependencies(stack).includes(name)) queue.add(dependent, `provider ${name} is ready`);

@@ -1,0 +1,95 @@
+// Holds the controllers of all nodes, and routes fleet-wide work to them.
+import { getNodeName, getProjectName } from '../core/state/stack-id.ts';
+import { closeAbandonedRuns } from '../operations/lifecycle/interrupted-runs.ts';
+import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
+import { isLocked } from '../state/leases.ts';
+import { NodeController, type NodeControllerParts } from './node-controller.ts';
+import type { ReconcileResult } from './queue.ts';
+import type { ControllerScope, NodeStates } from './scope.ts';
+import { UnconfiguredNodes } from './unconfigured-nodes.ts';
+import { waitAtMost } from './wait.ts';
+
+/** How long the fetch loop waits for the nodes, if there are several. Slower work continues in the background. */
+const NODE_WAIT_MS = 1_000;
+
+export class Nodes implements NodeStates {
+  readonly all: readonly NodeController[];
+  readonly #scope: ControllerScope;
+  readonly #unconfigured: UnconfiguredNodes;
+
+  constructor(scope: ControllerScope, shared: Omit<NodeControllerParts, 'isRecovering' | 'onInstalled'>) {
+    this.#scope = scope;
+    const parts: NodeControllerParts = {
+      ...shared,
+      isRecovering: (stack) => this.isRecovering(stack),
+      onInstalled: (stack) => this.#pruneFormerCopies(stack),
+    };
+    this.all = scope.ctx.nodeNames.map((node) => new NodeController(scope, node, parts));
+    this.#unconfigured = new UnconfiguredNodes(scope, shared.fleetStatus);
+  }
+
+  find(node: string): NodeController | undefined {
+    return this.all.find(({ scope }) => scope.node === node);
+  }
+
+  isReachable(node: string): boolean {
+    return this.find(node)?.monitor.isReachable ?? false;
+  }
+
+  isRecovering(stack: string): boolean {
+    return this.find(getNodeName(stack))?.recovery.isRecovering(stack) ?? false;
+  }
+
+  async reconcile(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
+    // A resync reports the stacks of a node that is not configured.
+    return this.find(getNodeName(stack))?.reconcile(stack, triggers) ?? { kind: 'done' };
+  }
+
+  /** Starts a resync on every node. If there are several, it waits only briefly, and not for one that lags behind. */
+  async resync(trigger: string): Promise<void> {
+    const awaited: Promise<void>[] = [];
+    for (const { scope, monitor, resync } of this.all) {
+      const isLagging = !scope.isOnlyNode && (monitor.outage !== null || resync.isRunning);
+      // The resync may hang, and a stack that was pushed during the outage needs a status.
+      if (isLagging && monitor.outage) monitor.reportError(monitor.outage);
+      const running = resync.run(trigger);
+      if (!isLagging) awaited.push(running);
+    }
+    this.#unconfigured.report();
+    await this.#waitBriefly(awaited);
+  }
+
+  /** A host file may be on a node, so this waits only as long as `resync` does. */
+  async reconcileHostChanges(): Promise<void> {
+    await this.#waitBriefly(this.all.map((node) => node.reconcileHostChanges()));
+  }
+
+  async #waitBriefly(work: readonly Promise<void>[]): Promise<void> {
+    if (this.all.length === 1) await Promise.all(work);
+    else await waitAtMost(this.#scope.deps.clock, NODE_WAIT_MS, Promise.all(work));
+  }
+
+  /** Marks the runs of crashed processes as interrupted, and lets each node finish their work. */
+  recoverInterruptedWork(): void {
+    const { deps, reporter } = this.#scope;
+    try {
+      closeAbandonedRuns(deps, (stack) => isLocked(deps, stack) || this.isRecovering(stack));
+    } catch (error) {
+      reporter.logInternalError('recovering interrupted work', error);
+    }
+    for (const { recovery } of this.all) recovery.recoverInterruptedWork();
+  }
+
+  endWaitForSource(): void {
+    for (const { recovery } of this.all) recovery.endWaitForSource();
+  }
+
+  /** A stack whose node changed keeps running on the old node until it is deployed on the new one. */
+  #pruneFormerCopies(installed: string): void {
+    const { deps, revision } = this.#scope;
+    if (this.all.length === 1 || !revision.snapshot) return;
+    for (const { stack, project } of listUndeclared(revision.snapshot.fleet, listInventory(deps)))
+      if (project === getProjectName(installed))
+        void this.find(getNodeName(stack))?.resync.run(`${installed} is deployed`);
+  }
+}

@@ -1,0 +1,17 @@
+// Reports the outage of a node in the status of its stacks.
+import type { Fault } from '../core/fault.ts';
+import { FAULT_REASONS } from '../core/status/fault-reason.ts';
+import { isInInventory } from '../operations/lifecycle/inventory.ts';
+import type { ControllerScope } from './scope.ts';
+
+/** Skips the stacks that already show this outage, and the invalid ones that were never deployed. */
+export function reportStackOutages(scope: ControllerScope, stacks: readonly string[], fault: Fault): void {
+  const { deps, revision, reporter } = scope;
+  for (const name of stacks) {
+    if (revision.snapshot?.fleet.broken.has(name) && !isInInventory(deps, name)) continue;
+    const ready = deps.store.conditions(name).find((condition) => condition.type === 'Ready');
+    const isReported =
+      ready?.status === 'Unknown' && ready.reason === FAULT_REASONS[fault.code] && ready.revision === revision.commit;
+    if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault });
+  }
+}
