@@ -1,0 +1,154 @@
+// The controller serves several nodes, and the outage of one affects no other.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { FLEET } from '../../src/controller/fleet-status.ts';
+import { compose, declare, NodeFleet, READY, UNKNOWN } from './node-fleet.ts';
+
+/** A deploy takes about 3 s of simulated time, and an outage is noticed after 10 s at the earliest. */
+const PROMPT_MS = 6_000;
+const ALL_READY = { 'blog@attic': READY, 'shop@cellar': READY, wiki: READY, [FLEET]: READY };
+const remove = (name: string) => ({ [`stacks/${name}/compose.yaml`]: null, [`stacks/${name}/stack.yaml`]: null });
+
+let fleet: NodeFleet;
+beforeEach(() => {
+  fleet = new NodeFleet();
+  fleet.push({ ...declare('blog', 'node: attic'), ...declare('shop', 'node: cellar'), ...declare('wiki', '') });
+});
+afterEach(() => fleet.dispose());
+
+const OUTAGES = {
+  refuses: (isDown: boolean) => fleet.worlds.attic.setReachable(!isDown),
+  'drops all packets': (isDown: boolean) => void (isDown ? fleet.dropping.add('attic') : fleet.dropping.clear()),
+};
+
+it('deploys and heals each stack on its own node', async () => {
+  await fleet.start();
+  await fleet.until(ALL_READY);
+  expect((['attic', 'cellar', 'local'] as const).map((node) => fleet.listProjects(node))).toEqual([
+    ['blog'],
+    ['shop'],
+    ['wiki'],
+  ]);
+  const { engine } = fleet.worlds.attic;
+  for (const container of [...engine.containers.values()]) engine.remove(container);
+  await fleet.wait(PROMPT_MS);
+  expect(fleet.listProjects('attic')).toEqual(['blog']);
+});
+
+describe.each(Object.entries(OUTAGES))('a node that %s', (_, setDown) => {
+  it('delays neither the start nor the shutdown', async () => {
+    setDown(true);
+    await fleet.start();
+    await fleet.until({ 'shop@cellar': READY, wiki: READY }, PROMPT_MS);
+    const stoppedAtMs = fleet.sim.clock.nowMs();
+    await fleet.stop();
+    expect(fleet.sim.clock.nowMs() - stoppedAtMs).toBeLessThan(1_000);
+  });
+
+  it('makes only its own stacks Unknown, delays no push, and is pruned when it returns', async () => {
+    fleet.push(declare('old', 'node: attic'));
+    await fleet.start();
+    await fleet.until({ ...ALL_READY, 'old@attic': READY });
+    setDown(true);
+    fleet.push({ 'stacks/shop/compose.yaml': compose('web:2'), ...remove('old') });
+    await fleet.until({ 'shop@cellar': READY }, PROMPT_MS);
+    fleet.push({ 'stacks/wiki/compose.yaml': compose('web:2') });
+    await fleet.until({ wiki: READY }, PROMPT_MS);
+    await fleet.until({ ...ALL_READY, 'blog@attic': UNKNOWN, [FLEET]: UNKNOWN });
+    fleet.push(declare('late', 'node: attic'));
+    await fleet.until({ 'late@attic': UNKNOWN }, PROMPT_MS);
+    expect(fleet.sim.deps.store.applied('old@attic')).not.toBeNull();
+    setDown(false);
+    await fleet.until({ ...ALL_READY, 'late@attic': READY, 'old@attic': 'absent' });
+    expect(fleet.listProjects('attic')).toEqual(['blog', 'late']);
+    expect(fleet.listFleetEvents()).toEqual([
+      expect.stringMatching(/^EngineUnreachable .*attic/),
+      expect.stringMatching(/^EngineRecovered .*attic/),
+    ]);
+  });
+
+  it('fails a single pass, which still deploys to the others', async () => {
+    setDown(true);
+    const problems = await fleet.sim.run(fleet.create().runOnce());
+    expect(problems.map(({ stack, reason }) => [stack, reason])).toEqual([
+      ['', 'EngineUnreachable'],
+      ['blog@attic', 'EngineUnreachable'],
+    ]);
+    await fleet.until({ 'shop@cellar': READY, wiki: READY }, 0);
+  });
+});
+
+it('waits in a single pass for a node that is slow to answer', async () => {
+  fleet.dropping.add('attic');
+  void fleet.sim.clock.sleep(8_000).then(() => fleet.dropping.clear());
+  expect(await fleet.sim.run(fleet.create().runOnce())).toEqual([]);
+  await fleet.until(ALL_READY, 0);
+});
+
+it('keeps serving the others while the deploys of one node hang, and abandons those at shutdown', async () => {
+  const names = Array.from({ length: 6 }, (_, index) => `app${index}`);
+  fleet.push(Object.assign({}, ...names.map((name) => declare(name, 'node: attic'))));
+  await fleet.start();
+  while (fleet.listProjects('attic').length === 0) await fleet.wait(50);
+  fleet.dropping.add('attic');
+  fleet.push({ 'stacks/shop/compose.yaml': compose('web:2') });
+  await fleet.until({ 'shop@cellar': READY }, PROMPT_MS);
+  const stoppedAtMs = fleet.sim.clock.nowMs();
+  await fleet.stop();
+  expect(fleet.sim.clock.nowMs() - stoppedAtMs).toBeLessThan(10_000);
+});
+
+it('needs no local engine until a stack is placed on it', async () => {
+  fleet.push(remove('wiki'));
+  fleet.worlds.local.setReachable(false);
+  expect(await fleet.sim.run(fleet.create().runOnce())).toEqual([]);
+  await fleet.stop();
+  await fleet.start();
+  await fleet.wait(20_000);
+  await fleet.until({ 'blog@attic': READY, [FLEET]: READY }, 0);
+  expect(fleet.log.filter(({ level }) => level !== 'info')).toEqual([]);
+  fleet.push(declare('wiki', ''));
+  await fleet.until({ wiki: UNKNOWN, [FLEET]: UNKNOWN });
+  expect(fleet.listFleetEvents()).toEqual([expect.stringMatching(/^EngineUnreachable .*local/)]);
+});
+
+it('reports the stacks of a node that left the settings, and forgets none of them', async () => {
+  const { sim, worlds } = fleet;
+  await fleet.start();
+  await fleet.until(ALL_READY);
+  await fleet.stop();
+  sim.otherWorlds.delete('attic');
+  sim.crash();
+  await fleet.start();
+  await fleet.until({ ...ALL_READY, 'blog@attic': UNKNOWN, [FLEET]: UNKNOWN });
+  fleet.push(remove('blog'));
+  await fleet.until({ wiki: READY, 'blog@attic': UNKNOWN });
+  expect(sim.deps.store.applied('blog@attic')).not.toBeNull();
+  expect(fleet.listFleetEvents()).toEqual([expect.stringMatching(/^EngineUnreachable .*attic/)]);
+  await fleet.stop();
+  sim.otherWorlds.set('attic', worlds.attic);
+  sim.crash();
+  await fleet.start();
+  await fleet.until({ 'blog@attic': 'absent', [FLEET]: READY });
+  expect(fleet.listProjects('attic')).toEqual([]);
+});
+
+it('removes a stack from its former node once it runs on the new one', async () => {
+  await fleet.start();
+  await fleet.until(ALL_READY);
+  fleet.push(declare('blog', 'node: cellar'));
+  await fleet.until({ 'blog@cellar': READY, 'blog@attic': 'absent' });
+  expect([fleet.listProjects('attic'), fleet.listProjects('cellar')]).toEqual([[], ['blog', 'shop']]);
+});
+
+it('costs one engine call per node in a resync that changes nothing, however many stacks there are', async () => {
+  fleet.push(Object.assign({}, ...['a', 'b', 'c', 'd', 'e'].map((name) => declare(name, 'node: attic'))));
+  const controller = await fleet.start();
+  await fleet.until({ ...ALL_READY, 'a@attic': READY, 'e@attic': READY });
+  await fleet.wait(PROMPT_MS);
+  const worlds = Object.values(fleet.worlds);
+  for (const world of worlds) world.clearCalls();
+  await fleet.sim.run(controller.resync('schedule'));
+  // `info` is the reachability probe, which runs on its own timer.
+  const calls = worlds.map((world) => world.calls.map(({ method }) => method).filter((method) => method !== 'info'));
+  expect(calls).toEqual([['observe'], ['observe'], ['observe']]);
+});
