@@ -1,4 +1,5 @@
 // Retries engine calls with backoff while the engine is unreachable.
+import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { Fault } from '../core/fault.ts';
 import type { Clock } from '../ports/clock.ts';
 
@@ -10,7 +11,7 @@ export const computeRetryDelayMs = (tries: number): number =>
   Math.min(INITIAL_RETRY_DELAY_MS * 2 ** Math.min(tries, 10), MAX_RETRY_DELAY_MS);
 
 export const isEngineOutage = (error: unknown): error is Fault =>
-  error instanceof Fault && (error.code === 'ENGINE_UNREACHABLE' || error.code === 'ENGINE_TIMEOUT');
+  error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
 
 /** Logs the start and the end of an engine outage once each, however many calls fail during it. */
 export class OutageTracker {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../src/adapters/clock/real-clock.ts';
-import { openLocalNode } from '../../src/bootstrap/node.ts';
+import { openNodes } from '../../src/bootstrap/nodes.ts';
 import { loadSettings } from '../../src/bootstrap/settings/load.ts';
 import { UsageError } from '../../src/core/usage-error.ts';
 import type { NodePorts } from '../../src/ports/node.ts';
@@ -71,9 +71,9 @@ function load(host: string, certificates: string, flags: Record<string, string> 
 async function connect(scheme: string, certificates: string): Promise<NodePorts> {
   const settings = await load(`${scheme}://${address}`, certificates);
   const source = { name: 'main', url: root, ref: 'main' };
-  const node = openLocalNode({ ...settings, source }, { state: root, overlay: null }, new RealClock());
-  onTestFinished(node.close);
-  return node.ports;
+  const nodes = openNodes({ ...settings, source }, { state: root, overlay: null }, new RealClock(), async () => {});
+  onTestFinished(nodes.close);
+  return nodes.local.ports;
 }
 
 it.each(['tcp', 'https'])('uses tlsDirectory for API calls and Compose with a %s:// address', async (scheme) => {

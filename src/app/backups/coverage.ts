@@ -1,6 +1,7 @@
 // Shows which of the writable mounts the next backup would hold.
 
 import type { MountCoverage } from '../../core/archive/coverage.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -39,7 +40,7 @@ export async function listCoverage(
       results.push({ stack, mounts: await listMountCoverage(ctx, stack, signal), fault: null });
     } catch (error) {
       if (!(error instanceof Fault) || signal.aborted) throw error;
-      if (error.code === 'ENGINE_UNREACHABLE') {
+      if (isEngineUnavailable(error.code)) {
         if (only !== undefined || ctx.nodeNames.length === 1) throw error;
         outages.set(getNodeName(stack), error);
       }

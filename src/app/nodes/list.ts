@@ -1,5 +1,6 @@
 // Reports the state of each node.
 import { asFault, type FaultCode } from '../../core/fault.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
@@ -30,11 +31,16 @@ const STATES: Partial<Record<FaultCode, NodeStatus['state']>> = {
 export const describeUnencrypted = (node: string): string =>
   `node ${node} uses TCP without TLS: secrets travel unencrypted, and anyone who can reach the port controls the host`;
 
-/** Contacts the nodes in parallel. Also lists the nodes that have stacks but are no longer in the settings. */
-export function listNodes(ctx: OperationContext): Promise<readonly NodeStatus[]> {
+/**
+ * Contacts the nodes in parallel. Also lists the nodes that have stacks but are no longer in the settings. An unused
+ * `local` is listed only if it is ready.
+ */
+export async function listNodes(ctx: OperationContext): Promise<readonly NodeStatus[]> {
   const withStacks = listInventory(ctx.deps).map(({ stack }) => getNodeName(stack));
-  const names = [...new Set([...listNodesInUse(ctx), ...withStacks])].sort();
-  return Promise.all(names.map((name) => inspectNode(ctx, name)));
+  const names = [...new Set([...ctx.nodeNames, ...withStacks])].sort();
+  const nodes = await Promise.all(names.map((name) => inspectNode(ctx, name)));
+  const inUse = listNodesInUse(ctx);
+  return nodes.filter(({ name, state }) => name !== LOCAL_NODE || state === 'Ready' || inUse.includes(name));
 }
 
 export async function inspectNode({ deps }: OperationContext, name: string): Promise<NodeStatus> {

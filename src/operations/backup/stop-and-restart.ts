@@ -4,6 +4,7 @@
 import { hasComposeHooks, hasPreStartHooks } from '../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { isLater } from '../../core/diff/namespaces.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
@@ -106,7 +107,7 @@ const catchRefusal = (call: Promise<void>): Promise<Fault | null> =>
   call.then(
     () => null,
     (error: unknown) => {
-      if (error instanceof Fault && error.code !== 'ENGINE_UNREACHABLE' && error.code !== 'CANCELLED') return error;
+      if (error instanceof Fault && !isEngineUnavailable(error.code) && error.code !== 'CANCELLED') return error;
       throw error;
     },
   );

@@ -1,4 +1,5 @@
 // Resumes the hook runs that a crash interrupted and records their results.
+import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isPrePhase } from '../../core/hook/phase.ts';
 import { type HookState, runKey } from '../../core/hook/run-state.ts';
@@ -116,7 +117,7 @@ async function readAcceptedFleet({ deps, reader }: OperationContext): Promise<Fl
  */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'CANCELLED',
-  'ENGINE_UNREACHABLE',
+  ...ENGINE_UNAVAILABLE_CODES,
   'ENGINE_TIMEOUT',
   'COMPOSE_FAILED',
   'FILES_FAILED',

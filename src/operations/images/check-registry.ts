@@ -1,5 +1,7 @@
 // Checks the registry for moved tags on a stack's schedule. It only stores what it finds; a normal deploy does the rest.
+
 import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { asFault, type Fault } from '../../core/fault.ts';
 import { getRepository, isSameReference, readAppliedImages } from '../../core/images/pins.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -79,7 +81,7 @@ export async function checkRegistry(
     } catch (error) {
       signal.throwIfAborted();
       const fault = asFault(error, 'IMAGE_PULL_FAILED');
-      if (fault.code === 'ENGINE_UNREACHABLE') throw fault;
+      if (isEngineUnavailable(fault.code)) throw fault;
       failures.set(service.image, fault);
       if (earlier) updates[service.name] = earlier;
     }

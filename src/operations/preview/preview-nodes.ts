@@ -1,4 +1,5 @@
 // Evaluates the stacks of a preview on their own nodes, each through restricted ports.
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
@@ -84,7 +85,7 @@ export class PreviewNodes implements FleetAccess {
     // The evaluator reports an abort or an outage as the stack's own error.
     this.#signal.throwIfAborted();
     for (const evaluation of evaluations)
-      if (evaluation.kind === 'refused' && evaluation.fault.code === 'ENGINE_UNREACHABLE') throw evaluation.fault;
+      if (evaluation.kind === 'refused' && isEngineUnavailable(evaluation.fault.code)) throw evaluation.fault;
     return evaluations;
   }
 }

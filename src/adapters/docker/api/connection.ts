@@ -3,18 +3,21 @@
 
 import type { Socket } from 'node:net';
 import { Fault } from '../../../core/fault.ts';
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
 import { SshError } from '../ssh/ssh-errors.ts';
 import { type ApiClient, openApiClient } from './client.ts';
 import { createUnreachableFault, type EngineGate, type EngineHost } from './endpoint.ts';
+import { waitForSilence } from './heartbeat.ts';
 import { composeLabel } from './objects.ts';
 import type { Route } from './route.ts';
 
 export interface ConnectionLimits {
-  /** The deadline for the first answer of an engine behind ssh or TCP. */
+  /** The deadline for the first answer of a remote engine. */
   readonly remoteProbeMs: number;
   /** How long an identity is trusted. An address can lead elsewhere while the old engine still runs. */
   readonly identityMs: number;
+  readonly heartbeatMs: number;
   readonly minRetryMs: number;
   readonly maxRetryMs: number;
   /** How long a call waits for a reconnection to a node that did not answer last time. */
@@ -24,6 +27,7 @@ export interface ConnectionLimits {
 const DEFAULT_LIMITS: ConnectionLimits = {
   remoteProbeMs: 10_000,
   identityMs: 30_000,
+  heartbeatMs: 5_000,
   minRetryMs: 250,
   maxRetryMs: 5_000,
   patienceMs: 1_000,
@@ -63,6 +67,7 @@ export class EngineConnection implements EngineGate {
   #session: Session | null = null;
   #attempt: Promise<Session> | null = null;
   #outage: Outage | null = null;
+  #heartbeat: Promise<void> | null = null;
 
   /** `verify` throws to refuse an engine. It is asked again on each call until it passes. */
   constructor(
@@ -142,6 +147,8 @@ export class EngineConnection implements EngineGate {
       this.#session?.client.close();
       this.#session = session;
       this.#outage = null;
+      // ssh has its own keep-alives.
+      if (this.#isRemote() && !this.#route.tunnel) this.#heartbeat ??= this.#watchLink();
       return session;
     } catch (error) {
       client.close();
@@ -170,17 +177,25 @@ export class EngineConnection implements EngineGate {
       version: text('ServerVersion'),
       architecture: text('Architecture'),
     };
-    // TCP keep-alive fails the idle socket when the link goes silent. Calls in flight would wait for many minutes.
-    socket?.once('error', (error: NodeJS.ErrnoException) => {
-      if (!['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(error.code ?? '')) return;
-      this.#recordOutage(createUnreachableFault(this.host, 'the host stopped answering'), true);
-      for (const listener of this.#lossListeners) listener();
-    });
     return { client, identity, socket, expiresAtMs: performance.now() + this.#limits.identityMs, verification: null };
   }
 
+  async #watchLink(): Promise<void> {
+    try {
+      await waitForSilence(this.#route.host, this.#limits.heartbeatMs, this.#closed.signal);
+    } catch {
+      // The connection was closed.
+      return;
+    }
+    this.#heartbeat = null;
+    this.invalidate();
+    this.#recordOutage(createUnreachableFault(this.host, 'the host stopped answering'), true);
+    for (const listener of this.#lossListeners) listener();
+  }
+
+  /** The socket of a node other than `local` is usually forwarded from elsewhere. */
   #isRemote(): boolean {
-    return !this.#route.address.startsWith('unix://');
+    return this.host.node !== LOCAL_NODE || !this.#route.address.startsWith('unix://');
   }
 
   async #explain(error: unknown): Promise<unknown> {

@@ -2,11 +2,14 @@
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
+import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import { describeUnencrypted } from '../../nodes/list.ts';
 import { type CheckResult, toFailedCheck } from './check-result.ts';
 
-export function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
-  return Promise.all(listNodesInUse(ctx).map((node) => checkNode(ctx, node, signal)));
+export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
+  // The fleet shows whether `local` is needed. The `source` check reports an unreadable one.
+  const snapshot = ctx.nodeNames.length > 1 ? await readCurrentFleet(ctx).catch(() => null) : null;
+  return await Promise.all(listNodesInUse(ctx, snapshot?.fleet).map((node) => checkNode(ctx, node, signal)));
 }
 
 async function checkNode(ctx: OperationContext, node: string, signal: AbortSignal): Promise<CheckResult> {

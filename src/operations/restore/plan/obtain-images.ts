@@ -1,6 +1,8 @@
 // Makes sure that the engine has the archived images before a restore is claimed, and describes any other image.
+
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
+import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type ArchivedImages, pinArchivedImage } from '../../../core/images/archived-images.ts';
 import { findPinnedImage } from '../../../core/images/pins.ts';
@@ -32,7 +34,7 @@ export async function obtainArchivedImages(
       await engine.pull(pin.digest, limited, service.fields['platform']);
       pulled.add(pin.digest);
     } catch (error) {
-      const isOutage = error instanceof Fault && error.code === 'ENGINE_UNREACHABLE';
+      const isOutage = error instanceof Fault && isEngineUnavailable(error.code);
       if (signal.aborted || isOutage) throw error;
       throw createMissingFault(service, pin, `its pull failed (${(error as Error).message})`);
     }

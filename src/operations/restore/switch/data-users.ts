@@ -1,5 +1,6 @@
 // Finds, stops and brings back the containers that use the data of a switch, whichever project they belong to.
 
+import { ENGINE_UNAVAILABLE_CODES } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -19,7 +20,7 @@ export interface DataReach {
   readonly paths: readonly { readonly path: string; readonly within: string }[];
 }
 
-const TRANSIENT_CODES = new Set(['ENGINE_UNREACHABLE', 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD']);
+const TRANSIENT_CODES = new Set([...ENGINE_UNAVAILABLE_CODES, 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD']);
 
 export const isActive = ({ state }: ObservedContainer): boolean =>
   state === 'running' || state === 'restarting' || state === 'paused';

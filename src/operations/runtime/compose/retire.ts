@@ -1,6 +1,8 @@
 // Takes containers out of service before they stop: the drain command, the drain delay and the `pre_stop` hooks.
+
 import { DRAINING_SUFFIX, isDraining } from '../../../core/diff/draining.ts';
 import { hasComposeOnlyPreStop } from '../../../core/diff/update-config.ts';
+import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import { renderApp } from '../../../core/render/app/render-app.ts';
 import type { Drain } from '../../../core/spec/load/compose/drain.ts';
@@ -88,7 +90,7 @@ async function runCommand(
     const { exitCode, timedOut } = await engine.exec(container.id, { ...command, signal, onLine });
     problem = timedOut ? 'timed out' : exitCode === 0 ? null : `exited with code ${exitCode}`;
   } catch (error) {
-    if (!(error instanceof Fault) || error.code === 'ENGINE_UNREACHABLE') throw error;
+    if (!(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;
     problem = `failed: ${redact(error.message)}`;
   } finally {
     expire();
