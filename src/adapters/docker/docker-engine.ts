@@ -63,6 +63,8 @@ export interface DockerEngineOptions {
   readonly environment?: Environment;
   /** Redacts log lines and engine errors. `run` already redacts the output of Compose. */
   readonly redact?: (text: string) => string;
+  /** Without it, this host's ports are never taken for the engine's. */
+  readonly isOnThisHost?: () => Promise<boolean>;
   readonly limits?: Partial<DockerEngineLimits>;
 }
 
@@ -100,6 +102,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     cache,
     clock,
     limits.inspectConcurrency,
+    options.isOnThisHost ?? (async () => false),
   );
 
   /** Sends a request that changes a container, and invalidates its cached details before and after. */

@@ -8,12 +8,14 @@ const LISTEN = '0A';
 
 /**
  * Returns the published TCP ports that have no listener, by container ID. The result is empty when this cannot be
- * determined: the engine is in another network namespace, or no port has a listener, as without the userland proxy.
+ * determined: the engine is on another host or in another network namespace, or no port has a listener, as without the
+ * userland proxy.
  */
 export async function findPortsWithoutListener(
   containers: readonly ApiContainer[],
   networks: readonly ApiNetwork[],
   listAgain: () => Promise<readonly ApiContainer[]>,
+  isOnThisHost: () => Promise<boolean>,
 ): Promise<ReadonlyMap<string, readonly number[]>> {
   const none = new Map<string, readonly number[]>();
   const published = listPublishedPorts(containers);
@@ -22,6 +24,9 @@ export async function findPortsWithoutListener(
   const listening = await readListeningPorts(ports);
   if (listening === null) return none;
   if (ports.every((port) => listening.has(port)) || !ports.some((port) => listening.has(port))) return none;
+  // Most hosts have the same bridge address, so that alone does not prove where the engine runs. This test comes last
+  // because it may start a container.
+  if (!(await isOnThisHost().catch(() => false))) return none;
   // A container may have stopped or started since it was listed, so report only ports that fail a second check too.
   const stillPublished = listPublishedPorts(await listAgain());
   const listeningNow = (await readListeningPorts(ports)) ?? listening;

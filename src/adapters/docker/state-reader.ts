@@ -45,6 +45,7 @@ export function createStateReader(
   cache: ContainerCache,
   clock: Clock,
   inspectConcurrency: number,
+  isOnThisHost: () => Promise<boolean>,
 ): StateReader {
   const isLocal = client.host.url.startsWith('unix://');
   let owners = { network: new Map<string, string>(), volume: new Map<string, string>() };
@@ -122,7 +123,7 @@ export function createStateReader(
     await forEachConcurrently(others, inspectConcurrency, loadDetail);
 
     const portsWithoutListener = isLocal
-      ? await findPortsWithoutListener(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'))
+      ? await findPortsWithoutListener(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'), isOnThisHost)
       : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
     for (const container of containers) {

@@ -11,6 +11,7 @@ const localNetworks: readonly ApiNetwork[] = [
 const remoteNetworks: readonly ApiNetwork[] = [
   { Id: 'n', Name: 'bridge', IPAM: { Config: [{ Gateway: '203.0.113.1' }] } },
 ];
+const here = async () => true;
 const publishing = (Id: string, ...ports: readonly number[]): ApiContainer => ({
   Id,
   Names: [`/${Id}`],
@@ -43,7 +44,7 @@ describe('published ports without a listener', () => {
   it('are reported if the container still runs at the second check', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', openPort, closedPort)];
-      expect(await findPortsWithoutListener(all, localNetworks, async () => all)).toEqual(
+      expect(await findPortsWithoutListener(all, localNetworks, async () => all, here)).toEqual(
         new Map([['b', [closedPort]]]),
       );
     }));
@@ -51,7 +52,7 @@ describe('published ports without a listener', () => {
   it('are not reported if the container has stopped since it was listed', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', closedPort)];
-      expect(await findPortsWithoutListener(all, localNetworks, async () => [publishing('a', openPort)])).toEqual(
+      expect(await findPortsWithoutListener(all, localNetworks, async () => [publishing('a', openPort)], here)).toEqual(
         new Map(),
       );
     }));
@@ -59,20 +60,26 @@ describe('published ports without a listener', () => {
   it('are not reported if no port has a listener, as without the userland proxy', () =>
     withPorts(async (_openPort, closedPort) => {
       const all = [publishing('a', closedPort), publishing('b', closedPort)];
-      expect(await findPortsWithoutListener(all, localNetworks, async () => all)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, localNetworks, async () => all, here)).toEqual(new Map());
     }));
 
   it('are not reported if the engine is in another network namespace', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', closedPort)];
-      expect(await findPortsWithoutListener(all, remoteNetworks, async () => all)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, remoteNetworks, async () => all, here)).toEqual(new Map());
+    }));
+
+  it('are not reported for another host that has the same bridge address', () =>
+    withPorts(async (openPort, closedPort) => {
+      const all = [publishing('a', openPort), publishing('b', closedPort)];
+      expect(await findPortsWithoutListener(all, localNetworks, async () => all, async () => false)).toEqual(new Map());
     }));
 
   it('need no second list call when every port has a listener', () =>
     withPorts(async (openPort) => {
       const all = [publishing('a', openPort)];
       const again = () => Promise.reject(new Error('asked again'));
-      expect(await findPortsWithoutListener(all, localNetworks, again)).toEqual(new Map());
+      expect(await findPortsWithoutListener(all, localNetworks, again, here)).toEqual(new Map());
     }));
 });
 
