@@ -27,7 +27,13 @@ export function openNode(
   directories: { readonly state: string; readonly overlay: string | null },
   clock: Clock,
 ): OpenNode {
-  const engine = openDockerEngine({ host, run, clock, redact: (text) => redactor.redact(text), isOnThisHost: () => nodeFiles.ports.sharesFileSystem() });
+  const engine = openDockerEngine({
+    host,
+    run,
+    clock,
+    redact: (text) => redactor.redact(text),
+    isOnThisHost: () => nodeFiles.ports.sharesFileSystem(),
+  });
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;

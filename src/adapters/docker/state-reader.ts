@@ -123,7 +123,12 @@ export function createStateReader(
     await forEachConcurrently(others, inspectConcurrency, loadDetail);
 
     const portsWithoutListener = isLocal
-      ? await findPortsWithoutListener(containers, networks, () => list<readonly ApiContainer[]>('/containers/json'), isOnThisHost)
+      ? await findPortsWithoutListener(
+          containers,
+          networks,
+          () => list<readonly ApiContainer[]>('/containers/json'),
+          isOnThisHost,
+        )
       : new Map<string, readonly number[]>();
     const observed: ObservedContainer[] = [];
     for (const container of containers) {

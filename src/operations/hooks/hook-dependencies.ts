@@ -1,6 +1,5 @@
 // Wires a hook run to its stack's engine, secrets, journal and runtime refs.
 
-import { assertReachesNode } from './loopback-url.ts';
 import { Fault } from '../../core/fault.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
@@ -22,6 +21,7 @@ import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
+import { assertReachesNode } from './loopback-url.ts';
 import { isOneShot } from './validate-references.ts';
 
 /**
@@ -117,9 +117,14 @@ export function createHookDeps(
     redact,
     journal: state.hookJournal,
     ports: createHookPorts(
-      { engine: runtime, jobs: oneShots, async http(call, signal) {
- await assertReachesNode(deps, resolved.desired, call.url);
- return net.http(call, signal); } },
+      {
+        engine: runtime,
+        jobs: oneShots,
+        async http(call, signal) {
+          await assertReachesNode(deps, resolved.desired, call.url);
+          return net.http(call, signal);
+        },
+      },
       {
         home: getStacksDir(settings.stateDir),
         desired: running.desired,
@@ -148,9 +153,9 @@ export function createHookDeps(
     refs: createRefs({
       hook: resolveHookRef,
       node: createNodeResolver(async () => {
- const facts = settings.nodes[stack.node] ?? {};
- return facts.hostname ? facts : { ...facts, hostname: (await runtime.info()).name };
- }),
+        const facts = settings.nodes[stack.node] ?? {};
+        return facts.hostname ? facts : { ...facts, hostname: (await runtime.info()).name };
+      }),
       cluster: createClusterResolver(() => ({
         'node-count': Math.max(1, Object.keys(settings.nodes).length),
         'leader-ip': settings.nodes['local']?.ip ?? '',

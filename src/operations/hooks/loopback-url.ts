@@ -8,7 +8,11 @@ import type { Dependencies } from '../dependencies.ts';
 const LOOPBACK = /^(?:localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
 
 /** Refuses a request that is meant for one of the stack's own ports, and would reach whatever has that port here. */
-export async function assertReachesNode(deps: Dependencies, { stack, services }: Desired, address: string): Promise<void> {
+export async function assertReachesNode(
+  deps: Dependencies,
+  { stack, services }: Desired,
+  address: string,
+): Promise<void> {
   const node = getNodeName(stack);
   const url = URL.parse(address);
   if (node === LOCAL_NODE || !url || !LOOPBACK.test(url.hostname)) return;

@@ -72,7 +72,14 @@ describe('published ports without a listener', () => {
   it('are not reported for another host that has the same bridge address', () =>
     withPorts(async (openPort, closedPort) => {
       const all = [publishing('a', openPort), publishing('b', closedPort)];
-      expect(await findPortsWithoutListener(all, localNetworks, async () => all, async () => false)).toEqual(new Map());
+      expect(
+        await findPortsWithoutListener(
+          all,
+          localNetworks,
+          async () => all,
+          async () => false,
+        ),
+      ).toEqual(new Map());
     }));
 
   it('need no second list call when every port has a listener', () =>

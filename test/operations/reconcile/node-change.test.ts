@@ -13,7 +13,9 @@ describe('a stack with data', () => {
     ['the local node', 'attic', stack('shop', '', WITH_VOLUME), 'shop'],
     ['another node and name', 'attic', { shop: null, ...stack('store', 'node: cellar', WITH_VOLUME) }, 'store@cellar'],
   ])('is refused on %s, and keeps running', async (_name, node, change, successor) => {
-    const { sim, run, plan, planStack, listNodes, attic, cellar } = await deployNodes(stack('shop', `node: ${node}`, WITH_VOLUME));
+    const { sim, run, plan, planStack, listNodes, attic, cellar } = await deployNodes(
+      stack('shop', `node: ${node}`, WITH_VOLUME),
+    );
     sim.source.push(change);
     expect(await planStack(successor)).toMatchObject({ state: 'refused', code: 'NODE_CHANGED' });
     for (const world of [sim.world, attic, cellar]) world.clearCalls();
@@ -90,7 +92,9 @@ describe('a stack with data', () => {
   });
 
   it('is kept by the controller too', async () => {
-    const { sim, startController, until, getReady, listNodes } = await deployNodes(stack('shop', 'node: attic', WITH_VOLUME));
+    const { sim, startController, until, getReady, listNodes } = await deployNodes(
+      stack('shop', 'node: attic', WITH_VOLUME),
+    );
     sim.source.push(stack('shop', 'node: cellar', WITH_VOLUME));
     await startController();
     await until(() => getReady('shop@cellar')?.reason === 'Conflict');

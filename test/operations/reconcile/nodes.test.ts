@@ -68,7 +68,9 @@ describe('a stack on another node', () => {
     const { sim } = await deployNodes(stack('shop', 'node: attic', compose('ports: ["8080:80"]')));
     const { desired } = sim.deps.store.applied('shop@attic')!;
     const remote = { ...sim.deps, sharesFileSystem: async () => false };
-    await expect(assertReachesNode(remote, desired, 'http://localhost:8080/')).rejects.toMatchObject({ code: 'HOOK_FAILED' });
+    await expect(assertReachesNode(remote, desired, 'http://localhost:8080/')).rejects.toMatchObject({
+      code: 'HOOK_FAILED',
+    });
     await expect(assertReachesNode(remote, desired, 'http://localhost:9090/')).resolves.toBeUndefined();
     await expect(assertReachesNode(sim.deps, desired, 'http://localhost:8080/')).resolves.toBeUndefined();
   });
@@ -86,7 +88,10 @@ describe('a fleet on several nodes', () => {
     attic.setReachable(false);
     sim.source.push({ ...declareAll('user: nobody'), wiki: null });
     expect(await plan()).toMatchObject({
-      stacks: [{ stack: 'blog@attic', state: 'unknown' }, { stack: 'shop@cellar', state: 'update' }],
+      stacks: [
+        { stack: 'blog@attic', state: 'unknown' },
+        { stack: 'shop@cellar', state: 'update' },
+      ],
       uninstall: [],
       unreachable: { attic: { code: 'ENGINE_UNREACHABLE', stacks: ['blog@attic', 'wiki@attic'] } },
     });
@@ -111,7 +116,10 @@ describe('a fleet on several nodes', () => {
   });
 
   it('limits get, plan and apply to one node', async () => {
-    const { sim, run, plan, attic, listNodes } = await deployNodes({ ...declareAll(''), ...stack('wiki', 'node: attic') });
+    const { sim, run, plan, attic, listNodes } = await deployNodes({
+      ...declareAll(''),
+      ...stack('wiki', 'node: attic'),
+    });
     sim.source.push({ ...declareAll('user: nobody'), wiki: null });
     attic.clearCalls();
     const calls = attic.count();
