@@ -143,6 +143,10 @@ export function restrictDependencies(deps: Dependencies, source: ReadOnlySource,
     settings: deps.settings,
     ...deps.state.openScratchCopy(),
     ...restrictNodePorts(deps, signal),
+    // The loader needs the names of the nodes.
+    nodePorts: new Map(
+      [...(deps.nodePorts ?? [])].map(([node, ports]) => [node, restrictNodePorts({ ...deps, ...ports }, signal)]),
+    ),
     source: restrictSource(source, signal),
     net: restrict({}, 'it needs the network'),
     providers: { sopsFiles: restrict({}, 'it uses a file that is encrypted with SOPS') },

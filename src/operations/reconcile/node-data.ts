@@ -41,6 +41,13 @@ export const listAnonymousVolumes = (index: ObservedIndex, project: string): rea
   ),
 ];
 
+const listDeclaredAnonymous = ({ desired }: Applied): readonly string[] =>
+  desired.services.flatMap((service) =>
+    listServiceMounts(service)
+      .filter(({ kind, name }) => kind === 'volume' && name === '')
+      .map(({ destination }) => `${destination} of ${service.name}`),
+  );
+
 const describeAnonymous = (where: string): string => `the anonymous volume at ${where}`;
 
 /**
@@ -51,11 +58,16 @@ export async function listNodeData(locate: NodeLocator, applied: Applied): Promi
   const mounts = applied.desired.services.flatMap(listServiceMounts);
   const volumes = [
     ...mounts.filter(({ name }) => name !== '').map(({ name }) => `volume ${name}`),
-    ...(applied.anonymousVolumes ?? []).map(describeAnonymous),
+    ...[...listDeclaredAnonymous(applied), ...(applied.anonymousVolumes ?? [])].map(describeAnonymous),
   ];
   if (volumes.length > 0) return [...new Set(volumes)];
   const folders = mounts
-    .filter(({ source, isWritable }) => isWritable && source.startsWith('/') && !HOST_RESOURCE.test(source))
+    .filter(
+      ({ source, isWritable }) =>
+        isWritable &&
+        source.startsWith('/') &&
+        (source.includes(`/stacks/${applied.stack}/`) || !HOST_RESOURCE.test(source)),
+    )
     .map(({ source }) => source);
   const node = getNodeName(applied.stack);
   if (folders.length === 0 && node !== LOCAL_NODE) return [];
