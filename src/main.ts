@@ -55,6 +55,7 @@ async function main(): Promise<number> {
     rawObjects: async () => (await import('./adapters/git/objects/raw-objects.ts')).createRawObjectSource(),
     clone: async () => (await import('./adapters/git/clone/clone.ts')).openCurrentClone(),
     hasState: async (flags) => (await import('./bootstrap/open-app.ts')).hasState(flags),
+    hasNodes: async (flags) => (await import('./bootstrap/open-app.ts')).hasNodes(flags),
     connectForge: async (url, readCredential) =>
       (await import('./bootstrap/forge.ts')).connectForge(url, { env: process.env, readCredential }),
     checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),

@@ -28,6 +28,7 @@ import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
+import { listKnownStacks, resolveAddress, resolveRootAlias } from './stacks/address.ts';
 import { checkPullRequest } from './stacks/check.ts';
 import { getStack } from './stacks/details.ts';
 import { followEvents, listEvents } from './stacks/events.ts';
@@ -35,7 +36,6 @@ import { listRuns } from './stacks/history.ts';
 import { resumeStack, suspendStack } from './stacks/holds.ts';
 import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
-import { resolveRootAlias } from './stacks/lookup.ts';
 import { renderStack } from './stacks/render.ts';
 import { listStacks } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
@@ -49,7 +49,7 @@ import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { getTrustStatus } from './trust/status.ts';
 import { getSecretMetadata, listSecrets, removeSecret, revealSecret, setSecret } from './vault/secrets.ts';
-import { exportSecrets, getRecipient, importSecrets } from './vault/transfer.ts';
+import { copySecrets, exportSecrets, getRecipient, importSecrets } from './vault/transfer.ts';
 
 /**
  * A method takes plain input and, if it can take long, a `Call`. It returns the redacted JSON that `-o json` prints,
@@ -85,7 +85,9 @@ export class App {
       resume: expose(ctx, resumeStack),
       changeRunState: expose(ctx, changeRunState),
       scale: expose(ctx, scaleServices),
-      // The name becomes the input of another method.
+      // These names become the input of another method.
+      listIds: exposeUnredacted(ctx, listKnownStacks),
+      resolveAddress: exposeUnredacted(ctx, resolveAddress),
       resolveRootAlias: exposeUnredacted(ctx, resolveRootAlias),
     };
     this.deployments = {
@@ -135,6 +137,7 @@ export class App {
       recipient: expose(ctx, getRecipient),
       export: exposeUnredacted(ctx, exportSecrets),
       import: expose(ctx, importSecrets),
+      copy: expose(ctx, copySecrets),
     };
     this.nodes = { list: expose(ctx, listNodes), accept: expose(ctx, acceptEngine) };
     this.system = {

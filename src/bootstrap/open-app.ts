@@ -2,10 +2,12 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Flags, OpenedApp, RequiredResources } from '../cli/command.ts';
+import { type Flags, type OpenedApp, type RequiredResources, textFlag } from '../cli/command.ts';
+import { LOCAL_NODE } from '../core/state/placement.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
 import type { SourceSpec } from '../ports/source.ts';
+import { readConfigFile } from './settings/config-file.ts';
 import { loadSettings } from './settings/load.ts';
 import { findEnclosingClone } from './settings/source.ts';
 
@@ -53,6 +55,8 @@ export async function openApp(
       deps = await openDependencies({ ...options, source: storedSource });
     } else deps = { ...deps, source: createUnconfiguredSource(placeholder.name) };
   }
+  if (detached && (await readConfigFile(textFlag(flags, 'config'))) === null)
+    deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
   if (checksPaths)
     await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
       // The command reports an unreachable engine itself, and the check runs again before the first deploy.
@@ -75,4 +79,10 @@ export async function openApp(
 /** Whether the state directory has a database. Throws UsageError for invalid settings. */
 export async function hasState(flags: Flags): Promise<boolean> {
   return existsSync(join((await loadSettings(flags, { detached: true })).stateDir, 'windlass.db'));
+}
+
+/** Whether windlass.yaml configures a node besides `local`. */
+export async function hasNodes(flags: Flags): Promise<boolean> {
+  const config = await readConfigFile(textFlag(flags, 'config'));
+  return Object.keys(config?.nodes ?? {}).some((name) => name !== LOCAL_NODE);
 }

@@ -14,18 +14,16 @@ import {
   listCommandNames,
   type OpenedApp,
   type RawObjectSource,
-  type RequiredResources,
 } from './command.ts';
 import { EXIT } from './exit-codes.ts';
 import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
-import { expandRootAlias } from './root-alias.ts';
+import { type AddressSources, resolveStackArguments } from './stack-arguments.ts';
 
-export interface CliOptions {
+export interface CliOptions extends AddressSources {
   readonly io: Io;
   readonly argv: readonly string[];
-  readonly open: (flags: Flags, needs: RequiredResources) => Promise<OpenedApp>;
   readonly rawObjects?: () => Promise<RawObjectSource>;
   readonly clone?: () => Promise<Clone>;
   readonly hasState?: (flags: Flags) => Promise<boolean>;
@@ -73,7 +71,7 @@ export async function runCli(options: CliOptions): Promise<number> {
     const stop = command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]);
     const code = await command.run({
       io,
-      ...(await expandRootAlias(command, { flags, args }, options.open)),
+      ...(await resolveStackArguments(command, { flags, args }, options)),
       json: output === 'json',
       commands: COMMANDS,
       open,

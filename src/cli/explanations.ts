@@ -46,6 +46,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   PROVIDER_INVALID: 'the values that a provider offers cannot be rendered',
   PROVIDER_UNKNOWN: 'a stack integrates with a provider that is not in the fleet',
   REFERENCE_MISSING: 'a Compose file refers to a file that is not in the repository',
+  SECRET_DIFFERS: 'the stack of the same name on another node has another value for a secret',
   SECRET_NOT_OPENED:
     'a plain Compose file contains a secret reference, which is resolved only under `vars:` in stack.yaml',
   REFERENCE_REMOTE: 'a Compose file refers to remote content, whose changes Windlass cannot detect',

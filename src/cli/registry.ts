@@ -46,6 +46,7 @@ import { init as initTrust } from './commands/trust/init.ts';
 import { policy } from './commands/trust/policy.ts';
 import { status as trustStatus } from './commands/trust/status.ts';
 import { verify } from './commands/trust/verify.ts';
+import { copy } from './commands/vault/copy.ts';
 import { set } from './commands/vault/set.ts';
 import { exportVault, importVault } from './commands/vault/transfer.ts';
 import * as vault from './commands/vault/vault.ts';
@@ -111,6 +112,7 @@ export const COMMANDS: readonly Command[] = [
   vault.get,
   vault.list,
   vault.rm,
+  copy,
   vault.key,
   exportVault,
   importVault,

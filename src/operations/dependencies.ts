@@ -33,6 +33,8 @@ export interface Settings {
   readonly version: string;
   /** The nodes by name. `local` is always present. */
   readonly nodes: Readonly<Record<string, NodeFacts>>;
+  /** Set for a check in a clone without settings, where the controller's nodes are not known. */
+  readonly acceptsAnyNode?: boolean;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
   /** The host folders in which backups may read and restores may write. Default: none. */

@@ -70,6 +70,7 @@ export async function windlass(
       if (sim === null) throw new Error('this command must not open anything');
       return { app: new App(sim.deps), close: async () => {} };
     },
+    hasNodes: async () => Object.keys(sim?.deps.settings.nodes ?? {}).length > 1,
     bundled: async () => options.bundled ?? {},
     ...(options.clone ? { clone: options.clone } : {}),
     connectForge: options.connectForge,

@@ -17,7 +17,7 @@ const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
 
 export interface ReconcileInput {
   /** By default, all stacks. */
-  readonly stack?: string | undefined;
+  readonly stacks?: readonly string[];
   /** Waits until the controller has made the stacks Ready at the newest commit. */
   readonly wait: boolean;
   readonly timeoutMs: number;
@@ -48,11 +48,11 @@ export async function reconcileNow(
   input: ReconcileInput,
   call: ReconcileCall,
 ): Promise<Detailed<ReconcileNowResult, LocalReconcile | null>> {
-  const { stack, wait, timeoutMs } = input;
-  if (stack) await requireStack(ctx, stack);
-  const stacks = stack ? [stack] : [];
-  if (!(await triggerReconcile(ctx, stack ?? '', true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
-    return reconcileLocally(ctx, stacks, call);
+  const { stacks = [], wait, timeoutMs } = input;
+  for (const stack of stacks) await requireStack(ctx, stack);
+  for (const stack of stacks.length > 0 ? stacks : [''])
+    if (!(await triggerReconcile(ctx, stack, true, Math.min(timeoutMs, ACKNOWLEDGE_TIMEOUT_MS))))
+      return reconcileLocally(ctx, stacks, call);
   call.note('reconcile triggered on the controller');
   return { result: wait ? await waitUntilReady(ctx, input, call) : { by: 'controller', stacks }, details: null };
 }
@@ -67,7 +67,7 @@ async function waitUntilReady(ctx: OperationContext, input: ReconcileInput, call
   const deadlineMs = clock.nowMs() + input.timeoutMs;
   const ready: string[] = [];
   const notReady: string[] = [];
-  for (const stack of input.stack ? [input.stack] : snapshot.fleet.stacks.keys()) {
+  for (const stack of input.stacks?.length ? input.stacks : snapshot.fleet.stacks.keys()) {
     const timeoutMs = Math.max(0, deadlineMs - clock.nowMs());
     if (await waitForCondition(ctx, { stack, type: 'Ready', timeoutMs, revision }, call)) ready.push(stack);
     else notReady.push(stack);

@@ -4,17 +4,8 @@ import { unknownStackFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import { findRootStack } from '../../operations/source/stack-names.ts';
 import { fetchFleet } from '../source.ts';
 import { listStacks } from './status.ts';
-
-/** The stack that the name `root` addresses. */
-export function resolveRootAlias(
-  ctx: OperationContext,
-  { deployedOnly }: { readonly deployedOnly: boolean },
-): Promise<string> {
-  return findRootStack(ctx.deps, deployedOnly ? null : async () => (await fetchFleet(ctx)).fleet);
-}
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function requireStack(ctx: OperationContext, name: string): Promise<void> {

@@ -7,6 +7,7 @@ import { checkRenderedHooks } from '../../core/render/hooks.ts';
 import { type Diagnostic, sortDiagnosticsByPosition } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
@@ -92,6 +93,7 @@ async function collectDiagnostics(ctx: OperationContext): Promise<{
   await Promise.all(
     [...snapshot.fleet.stacks.values()].map(async (stack) => {
       try {
+        // The local resolver serves every node, so that validation contacts none.
         const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
         const { desired } = resolved;
         claimants.push({ name: stack.name, resolved });
@@ -112,7 +114,13 @@ async function collectDiagnostics(ctx: OperationContext): Promise<{
   const selfConflicting = new Set(
     claimants.filter((stack) => findInternalPortConflict(stack) !== null).map(({ name }) => name),
   );
-  for (const [name, { code, message, help }] of findClaimConflicts(claimants, NOTHING_OBSERVED)) {
+  const conflicts = [...new Set(claimants.map(({ name }) => getNodeName(name)))].flatMap((node) => [
+    ...findClaimConflicts(
+      claimants.filter(({ name }) => getNodeName(name) === node),
+      NOTHING_OBSERVED,
+    ),
+  ]);
+  for (const [name, { code, message, help }] of conflicts) {
     const place = snapshot.fleet.stacks.get(name)?.place;
     // A conflict between two stacks is only a warning, because one of them may be stopped.
     const severity = selfConflicting.has(name) ? 'error' : 'warning';

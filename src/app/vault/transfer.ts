@@ -1,8 +1,8 @@
-// Transfers all secrets between vaults, encrypted with age.
+// Transfers secrets between scopes, and between vaults, encrypted with age.
 
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import type { Envelope } from '../../ports/vault.ts';
+import type { Envelope, Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { emitAuditEvent, readSecretValue, requireVault, type SecretName } from './access.ts';
 import { parseExport, type VaultExport } from './export-format.ts';
@@ -64,6 +64,32 @@ export async function importSecrets(
   { sealed, identity, overwrite }: VaultImportInput,
 ): Promise<VaultImportResult> {
   const secrets = parseExport(await requireEnvelope(ctx).open(sealed, identity));
+  return storeSecrets(ctx, secrets, { overwrite, scope: 'fleet', action: 'imported secrets' });
+}
+
+/** Like `importSecrets`, from another scope. Throws VAULT_SECRET_MISSING if that scope is empty. */
+export async function copySecrets(
+  ctx: OperationContext,
+  { from, to, overwrite }: { readonly from: Scope; readonly to: Scope; readonly overwrite: boolean },
+): Promise<VaultImportResult> {
+  const secrets: SecretValue[] = [];
+  for (const name of await requireVault(ctx).list())
+    if (name.scope === from) secrets.push({ key: name.key, scope: to, value: await readSecretValue(ctx, name) });
+  if (secrets.length === 0)
+    throw new Fault('VAULT_SECRET_MISSING', `the vault has no secrets in ${from}`, { data: { scope: from } });
+  return storeSecrets(ctx, secrets, { overwrite, scope: to, action: `copied secrets from ${from} to ${to}` });
+}
+
+/** `scope` and `action` are for the audit event. */
+async function storeSecrets(
+  ctx: OperationContext,
+  secrets: readonly SecretValue[],
+  {
+    overwrite,
+    scope: eventScope,
+    action,
+  }: { readonly overwrite: boolean; readonly scope: Scope; readonly action: string },
+): Promise<VaultImportResult> {
   const vault = requireVault(ctx);
   const result: Record<keyof VaultImportResult, SecretName[]> = { made: [], same: [], changed: [], kept: [] };
   for (const { key, scope, value } of secrets) {
@@ -74,12 +100,7 @@ export async function importSecrets(
   }
   const { made, changed } = result;
   if (made.length + changed.length > 0) {
-    emitAuditEvent(
-      ctx,
-      'fleet',
-      'SecretsImported',
-      `imported secrets: ${made.length} created, ${changed.length} changed`,
-    );
+    emitAuditEvent(ctx, eventScope, 'SecretsImported', `${action}: ${made.length} created, ${changed.length} changed`);
     await notifyController(ctx, '');
   }
   return result;

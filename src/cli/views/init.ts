@@ -30,7 +30,24 @@ function formatSection(title: string, rows: readonly (readonly [string, string])
   return [[`${title}:`, ...lines, ...(help ? [`  help: ${help}`] : [])].join('\n')];
 }
 
-export function formatInitReport({ stacks, skipped, duplicates, missing, unsupported }: InitReport): string {
+function formatNodes(nodes: InitReport['nodes']): string[] {
+  if (nodes.length === 0) return [];
+  const entries = nodes.flatMap(({ name, context }) => [
+    `    ${/^[a-z]/.test(name) ? name : `"${name}"`}:`,
+    context === null ? `      host: ssh://USER@${name}` : `      context: ${escapeInvisible(JSON.stringify(context))}`,
+  ]);
+  return [
+    [
+      `Add ${plural(nodes.length, 'node')} to windlass.yaml, with the address of each:`,
+      '  nodes:',
+      ...entries,
+      '  help: if a folder stands for this host, list it under `nodes.local.folders` in fleet.yaml instead',
+      '  help: if all projects run on this host, remove the new files and run `windlass init --single-node`',
+    ].join('\n'),
+  ];
+}
+
+export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, unsupported }: InitReport): string {
   const listMissing = (inOverlay: boolean): [string, string][] =>
     stacks.flatMap(({ name }): [string, string][] => {
       const values = missing.filter(
@@ -44,6 +61,7 @@ export function formatInitReport({ stacks, skipped, duplicates, missing, unsuppo
       `Found ${plural(stacks.length, 'stack')}`,
       stacks.map(({ name, files, document }) => [name, files.join(', ') || (document ?? '')]),
     ),
+    ...formatNodes(nodes),
     ...formatSection(
       'Left out',
       skipped.map((entry) => [entry.file, explainSkip(entry)]),

@@ -3,10 +3,11 @@ import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname, isBelow, join, resolvePath } from '../spec/repository-path.ts';
 import { type Parsed, parseDocuments } from '../spec/yaml.ts';
+import { LOCAL_NODE } from '../state/placement.ts';
 import { getUrlTail } from './checkout.ts';
 import { asMap, type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { isExample } from './find-projects.ts';
-import type { Project, SkippedFile } from './project.ts';
+import { type Project, type SkippedFile, toNodeName } from './project.ts';
 
 export interface UnsupportedField {
   readonly place: Place;
@@ -40,6 +41,7 @@ const IMPORTED_FIELDS = new Map<string, readonly [(value: unknown) => boolean, s
   ['name', [isString, 'a string']],
   ['version', [isString, 'a string']],
   ['working_dir', [isString, 'a path']],
+  ['context', [isString, 'the name of a Docker context']],
   ['repository_url', [isString, 'a URL']],
   ['compose_files', [isStringList, 'a list of paths']],
   ['env_files', [isStringList, 'a list of paths']],
@@ -56,15 +58,20 @@ const FIELD_HELP = new Map([
   ['external_secrets', 'put the values in a .env file in the overlay, in a SOPS file or in the vault'],
   ['reference', 'all stacks follow one ref; choose it with --ref'],
   ['webhook_filter', 'all stacks follow one ref; choose it with --ref'],
-  ['context', 'Windlass deploys to the engine that it runs against'],
   ['reconciliation', 'use `drift` in stack.yaml'],
   ['force_recreate', 'Windlass recreates a service when its definition or files change'],
   ['build', 'move build options into the Compose file'],
   ['build_opts', 'move build options into the Compose file'],
 ]);
 
-/** `isRepositoryWide` means that a file in the root lists the deployments, so doco-cd deploys no other project. */
-export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isRepositoryWide: boolean } {
+/**
+ * With `usesNodes`, Docker contexts and named targets become nodes. `isRepositoryWide` means that a file in the root lists the
+ * deployments, so doco-cd deploys no other project.
+ */
+export function importDocoCd(
+  compose: ComposeFiles,
+  usesNodes: boolean,
+): DocoImport & { readonly isRepositoryWide: boolean } {
   const result: DocoImport = { projects: [], destroyed: [], unsupported: [], errors: [] };
   const getDepth = (path: string): number => (path === '' ? 0 : path.split('/').length);
   const paths = [...compose.paths];
@@ -75,12 +82,17 @@ export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isR
   const findConfig = (folder: string): string | undefined =>
     CONFIG_NAMES.map((name) => join(folder, name)).find((path) => compose.paths.has(path));
 
+  let hasRootConfig = false;
   for (const file of pending) {
-    if (file !== findConfig(dirname(file)) || isExample(file)) {
-      const help = 'only the default target is imported; copy this file to .doco-cd.yaml to import it instead';
+    const target = usesNodes ? toNodeName(/^\.doco-cd\.(.+)\.ya?ml$/.exec(basename(file))?.[1] ?? '') : '';
+    if ((file !== findConfig(dirname(file)) && target === '') || isExample(file)) {
+      const help = 'this file is not imported; copy it to .doco-cd.yaml to import it instead of the default target';
       result.unsupported.push({ place: { file, line: 0, column: 0 }, field: null, help });
       continue;
     }
+    hasRootConfig ||= dirname(file) === '';
+    const add = (config: Config, folder: string, place: Place): void =>
+      addProject(compose, config, { folder, ...chooseNode(config, target, usesNodes) }, place, result);
     for (const { config, place } of readConfigs(compose, file, result)) {
       const root = resolvePath('', String(config.working_dir ?? dirname(file)).replace(/^\/+/, ''));
       const discovery = config.auto_discovery ?? config.auto_discover;
@@ -91,7 +103,7 @@ export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isR
           field,
           help: 'the deployment is outside this repository and was not imported',
         });
-      } else if (!isEnabled(discovery)) addProject(compose, config, root, place, result);
+      } else if (!isEnabled(discovery)) add(config, root, place);
       else {
         const depth = Number(asMap(discovery).depth ?? asMap(config.auto_discover_opts).depth) || Infinity;
         for (const folder of folders) {
@@ -101,12 +113,23 @@ export function importDocoCd(compose: ComposeFiles): DocoImport & { readonly isR
           pending.delete(nestedFile);
           const environment = { ...asMap(config.environment), ...asMap(nested?.config.environment) };
           const name = basename(folder) || config.name;
-          addProject(compose, { ...config, name, ...nested?.config, environment }, folder, place, result);
+          add({ ...config, name, ...nested?.config, environment }, folder, place);
         }
       }
     }
   }
-  return { ...result, isRepositoryWide: findConfig('') !== undefined && result.projects.length > 0 };
+  return { ...result, isRepositoryWide: hasRootConfig && result.projects.length > 0 };
+}
+
+type Destination = Pick<Project, 'folder' | 'node' | 'context' | 'suspended'>;
+
+/** A target usually stands for the doco-cd instance of one host. A Docker context leads from there to another. */
+function chooseNode({ context }: Config, target: string, usesNodes: boolean): Omit<Destination, 'folder'> {
+  if (!isString(context) || context === 'default') return target === '' ? {} : { node: target };
+  const node = toNodeName(context);
+  return usesNodes && node !== '' && node !== LOCAL_NODE
+    ? { node, context }
+    : { suspended: 'doco-cd deploys it to another Docker context' };
 }
 
 function isOtherSource({ checkout }: ComposeFiles, { source, repository_url: url }: Config): boolean {
@@ -165,7 +188,14 @@ function checkFields(document: Parsed, { errors, unsupported }: DocoImport): boo
   return errors.length === count;
 }
 
-function addProject(compose: ComposeFiles, config: Config, folder: string, place: Place, result: DocoImport): void {
+function addProject(
+  compose: ComposeFiles,
+  config: Config,
+  destination: Destination,
+  place: Place,
+  result: DocoImport,
+): void {
+  const { folder } = destination;
   const report = (field: string, help: string): never[] => {
     result.unsupported.push({ place, field, help });
     return [];
@@ -184,17 +214,16 @@ function addProject(compose: ComposeFiles, config: Config, folder: string, place
     result.destroyed.push(...files.map((file): SkippedFile => ({ file, reason: 'destroyed', related: place.file })));
     return;
   }
-  let suspended: string | undefined;
-  if (config.context && config.context !== 'default') suspended = 'doco-cd deploys it to another Docker context';
-  else if (dirname(files[0]) !== folder)
-    suspended = `its relative paths now start at the folder of ${files[0]}, not at doco-cd's working_dir`;
+  let { suspended } = destination;
+  if (dirname(files[0]) !== folder)
+    suspended ??= `its relative paths now start at the folder of ${files[0]}, not at doco-cd's working_dir`;
   const envFiles = isStringList(config.env_files) ? resolveAll('env_files', config.env_files) : [];
   // Compose reads `.env` anyway, and would require the file if it were listed.
   const hasEnvFiles = envFiles.some((path) => path !== join(folder, '.env'));
   const vars = asMap(config.environment);
   result.projects.push({
     name: isString(config.name) ? normaliseName(config.name) : compose.findProjectName(folder, files),
-    folder,
+    ...destination,
     files,
     origin: 'doco-cd',
     ...(isStringList(config.profiles) ? { profiles: config.profiles } : {}),

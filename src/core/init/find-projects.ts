@@ -10,7 +10,7 @@ const EXAMPLE_FOLDER =
 const EXAMPLE_PARENT = /^(?:docs?|test|e2e|demos|vendor|\.github)$/i;
 const EXAMPLE_FILE = /(?:^|[._-])(?:example|sample|template|tmpl|dist)[._-]/i;
 const DEVELOPMENT_FILE = /(?:^|[._-])(?:dev|development|local|debug|test|ci|e2e)\.ya?ml$/i;
-const SHARED_FOLDER = /^[._]*(?:common|base|shared|lib|fragments?|includes?)$/i;
+export const SHARED_FOLDER = /^[._]*(?:common|base|shared|lib|fragments?|includes?)$/i;
 const RETIRED_PATH =
   /(?:^|\/)[._]*(?:archives?\/[^/]+|archived|deprecated|disabled|retired|unused|inactive|graveyard|old)\//i;
 

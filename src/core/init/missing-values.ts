@@ -2,7 +2,7 @@
 import { findUnset, interpolate } from '../render/interpolation.ts';
 import { dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { asMap, type ComposeFiles } from './compose-files.ts';
-import type { Project } from './project.ts';
+import { getProjectId, type Project } from './project.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 
 export interface MissingValue {
@@ -29,7 +29,7 @@ export function findMissingValues(compose: ComposeFiles, projects: readonly Proj
 function inspectProject(compose: ComposeFiles, project: Project, inGit: ReadonlySet<string>): MissingValue[] {
   const missing = new Map<string, MissingValue>();
   const add = (kind: MissingValue['kind'], name: string, inOverlay: boolean): void => {
-    missing.set(`${kind} ${name}`, { stack: project.name, kind, name, inOverlay });
+    missing.set(`${kind} ${name}`, { stack: getProjectId(project), kind, name, inOverlay });
   };
   const checkPath = (kind: 'file' | 'mount', path: string, isRequired: boolean): void => {
     if (compose.paths.has(path) && isEncrypted(compose.readText(path))) add('key', path, false);

@@ -2,13 +2,15 @@
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import { matchGlobs } from '../spec/glob.ts';
 import { basename, dirname, join } from '../spec/repository-path.ts';
+import { LOCAL_NODE } from '../state/placement.ts';
 import { type Checkout, getUrlTail } from './checkout.ts';
-import { ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
+import { asMap, ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { chooseDiscoverGlobs } from './discover-globs.ts';
 import { importDocoCd, type UnsupportedField } from './doco-cd.ts';
 import { findProjects } from './find-projects.ts';
 import { findMissingValues, type MissingValue } from './missing-values.ts';
-import type { Project, SkippedFile } from './project.ts';
+import { NodeLayout } from './node-layout.ts';
+import { getProjectId, type Project, type SkippedFile } from './project.ts';
 import {
   formatDocument,
   formatStackDocument,
@@ -26,6 +28,8 @@ export interface InitReport {
     readonly suspended: string | null;
   }[];
   readonly discover: readonly string[];
+  /** The nodes that windlass.yaml must configure. */
+  readonly nodes: readonly { readonly name: string; readonly context: string | null }[];
   readonly skipped: readonly SkippedFile[];
   readonly duplicates: readonly DuplicateName[];
   readonly missing: readonly MissingValue[];
@@ -46,33 +50,49 @@ const FLEET_HEADER = `# \`discover\` lists the folders that hold stacks. \`adopt
 # \`windlass schema Fleet\` prints all keys.
 `;
 
-/** Null when the checkout has nothing to take over. */
-export function planInit(checkout: Checkout): InitPlan | null {
+/** Null when the checkout has nothing to take over. With `singleNode`, every project is declared for the local node. */
+export function planInit(checkout: Checkout, { singleNode = false } = {}): InitPlan | null {
   let compose = new ComposeFiles(checkout, checkout.tracked);
   // Right after `git init`, the projects are not tracked yet.
   if (![...compose.paths].some((path) => compose.isComposeFile(path)))
     compose = new ComposeFiles(checkout, [...checkout.tracked, ...checkout.untracked]);
 
   const existing = readDeclaredStacks(compose);
-  const doco = importDocoCd(compose);
+  const usesNodes = !singleNode && !isSingleNodeFleet(compose, existing);
+  const doco = importDocoCd(compose, usesNodes);
   const imported = omitDeclared(doco.projects, existing);
   const found = findProjects(compose, [...existing, ...imported], doco.destroyed);
-  const { projects, duplicates } = assignUniqueNames([
+  const unplaced = [
     ...existing,
     ...imported,
     ...found.projects.map((project) =>
       doco.isRepositoryWide ? { suspended: 'the doco-cd configuration does not deploy it', ...project } : project,
     ),
-  ]);
+  ];
+  const layout = new NodeLayout(usesNodes ? unplaced : []);
+  const { projects, duplicates } = assignUniqueNames(
+    unplaced.map((project) => ({
+      ...project,
+      node: project.node ?? layout.findNode(project.document ? dirname(project.document) : project.folder),
+    })),
+  );
   if ([projects, found.skipped, doco.errors, doco.unsupported].every((list) => list.length === 0)) return null;
 
-  const { discover, documents } = placeProjects(compose, projects);
-  const files = new Map([...documents].map(([project, path]) => [path, formatStackDocument(compose, project, path)]));
+  const { discover, documents } = placeProjects(compose, projects, layout);
+  const files = new Map(
+    [...documents].map(([project, path]) => [
+      path,
+      formatStackDocument(compose, project, path, layout.findNode(dirname(path))),
+    ]),
+  );
   const name = findRootName(
     compose,
     projects.filter((project) => !project.document && !documents.has(project)),
   );
-  files.set('fleet.yaml', FLEET_HEADER + formatDocument('Fleet', { name, discover, defaults: { adopt: true } }));
+  files.set(
+    'fleet.yaml',
+    FLEET_HEADER + formatDocument('Fleet', { name, discover, ...layout.toFleetFields(), defaults: { adopt: true } }),
+  );
   const ownFiles = ['fleet.yaml', ...projects.flatMap(({ document }) => document ?? [])];
   const used = new Set(
     projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
@@ -85,13 +105,14 @@ export function planInit(checkout: Checkout): InitPlan | null {
     report: {
       stacks: projects
         .map((project) => ({
-          name: project.name,
+          name: getProjectId(project),
           files: project.files,
           document: project.document ?? documents.get(project) ?? null,
           suspended: project.suspended ?? null,
         }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
       discover,
+      nodes: listNodes(projects),
       skipped: [...found.skipped, ...listUnseenFiles(compose).filter(({ file }) => !used.has(file))],
       duplicates,
       missing: findMissingValues(compose, projects),
@@ -101,12 +122,29 @@ export function planInit(checkout: Checkout): InitPlan | null {
   };
 }
 
+/** A fleet that names no node may be deployed on the local one. Mapping its folders now would move those stacks. */
+function isSingleNodeFleet(compose: ComposeFiles, existing: readonly Project[]): boolean {
+  const file = ['fleet.yaml', 'fleet.yml'].find((path) => compose.checkout.exists(path));
+  if (file === undefined) return false;
+  const { nodes, nodeFolders } = asMap(compose.parse(file).documents[0]);
+  return !nodes && !nodeFolders && existing.every(({ node = LOCAL_NODE }) => node === LOCAL_NODE);
+}
+
+function listNodes(projects: readonly Project[]): InitReport['nodes'] {
+  const names = new Set(projects.flatMap(({ node = LOCAL_NODE }) => (node === LOCAL_NODE ? [] : [node])));
+  return [...names].sort().map((name) => ({
+    name,
+    context: projects.find(({ node, context }) => node === name && context)?.context ?? null,
+  }));
+}
+
 /** Each existing Stack document stands for one imported deployment of the same file, preferably the one with its name. */
 function omitDeclared(imported: readonly Project[], existing: readonly Project[]): readonly Project[] {
   const remaining = new Set(imported);
   for (const stack of existing) {
     const matches = [...remaining].filter(({ files }) => files[0] === stack.files[0]);
-    const match = matches.find(({ name }) => name === stack.name) ?? matches[0];
+    const named = matches.filter(({ name }) => name === stack.name);
+    const match = named.find(({ node }) => node === stack.node) ?? named[0] ?? matches[0];
     if (match) remaining.delete(match);
   }
   return [...remaining];
@@ -116,8 +154,11 @@ function omitDeclared(imported: readonly Project[], existing: readonly Project[]
 function placeProjects(
   compose: ComposeFiles,
   projects: readonly Project[],
+  layout: NodeLayout,
 ): { readonly discover: readonly string[]; readonly documents: ReadonlyMap<Project, string> } {
   const isTaken = (stem: string): boolean => ['yaml', 'yml'].some((type) => compose.checkout.exists(`${stem}.${type}`));
+  const needsOwnDocument = (project: Project): boolean =>
+    project.node !== layout.findNode(project.folder) || needsDocument(compose, project);
   const owners = new Map<string, Project>();
   for (const project of projects)
     if (project.document && !isCentralDocument(project.document)) owners.set(project.folder, project);
@@ -127,7 +168,7 @@ function placeProjects(
     const canWrite = folder !== 'stacks' && !isTaken(join(folder, 'stack'));
     const hasSibling =
       project.origin === 'file' && projects.some((other) => other !== project && other.folder === folder);
-    if (!hasSibling && (canWrite || !needsDocument(compose, project))) owners.set(folder, project);
+    if (!hasSibling && (canWrite || !needsOwnDocument(project))) owners.set(folder, project);
   }
   const markers = [...compose.paths].filter((path) => [...DEFAULT_FILES, '.env'].includes(basename(path)));
   const unwanted = [...new Set(markers.map(dirname))].filter(
@@ -138,11 +179,11 @@ function placeProjects(
   for (const project of projects) {
     if (project.document) continue;
     if (owners.get(project.folder) !== project || !matchGlobs(discover, project.folder)) {
-      let stem = `stacks/${project.name}`;
+      let stem = `stacks/${getProjectId(project).replace('@', '.')}`;
       // The loader would pair the document with a folder of the same name.
       if (isTaken(stem) || compose.checkout.exists(stem)) stem += '.stack';
       documents.set(project, `${stem}.yaml`);
-    } else if (needsDocument(compose, project)) documents.set(project, join(project.folder, 'stack.yaml'));
+    } else if (needsOwnDocument(project)) documents.set(project, join(project.folder, 'stack.yaml'));
   }
   return { discover, documents };
 }

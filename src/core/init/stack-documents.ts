@@ -27,9 +27,11 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
     const envFiles = resolveAll(fields.envFiles);
     const folder = isCentral && !isPaired ? dirname(files[0] ?? '') : base;
     const name = fields.name ?? (files.length > 0 ? compose.findProjectName(folder, files) : basename(base));
+    const [node] = [fields.node ?? fields.nodes].flat();
     return [
       {
         name: String(name),
+        ...(typeof node === 'string' ? { node } : {}),
         folder,
         files,
         origin: 'stack',
@@ -68,10 +70,12 @@ export function needsDocument(compose: ComposeFiles, project: Project): boolean 
   );
 }
 
-export function formatStackDocument(compose: ComposeFiles, project: Project, path: string): string {
+/** `folderNode` is the node that the stack gets unless the document names one. */
+export function formatStackDocument(compose: ComposeFiles, project: Project, path: string, folderNode: string): string {
   const toRelative = (file: string): string => posix.relative(`/${dirname(path)}`, `/${file}`);
   return formatDocument('Stack', {
     name: project.name,
+    node: project.node === folderNode ? undefined : project.node,
     files: isCentralDocument(path) || !usesDefaultFiles(compose, project) ? project.files.map(toRelative) : undefined,
     profiles: project.profiles,
     envFiles: project.envFiles?.map(toRelative),

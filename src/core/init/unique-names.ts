@@ -1,6 +1,7 @@
-// Gives every project a valid, unique stack name. Named volumes carry the project name, so a renamed stack is always suspended.
+// Gives every project a valid name that is unique on its node. Named volumes carry the project name, so a renamed
+// stack is always suspended.
 import { basename } from '../spec/repository-path.ts';
-import type { Project } from './project.ts';
+import { getProjectId, type Project } from './project.ts';
 
 const MAX_NAME_LENGTH = 63;
 const ORIGINS_BY_PRIORITY: readonly Project['origin'][] = ['stack', 'doco-cd', 'default', 'file'];
@@ -13,10 +14,22 @@ export interface DuplicateName {
 const rankProject = ({ origin, suspended }: Project): number =>
   suspended && origin !== 'stack' ? ORIGINS_BY_PRIORITY.length : ORIGINS_BY_PRIORITY.indexOf(origin);
 
-export function assignUniqueNames(found: readonly Project[]): {
+interface NamedProjects {
   readonly projects: readonly Project[];
   readonly duplicates: readonly DuplicateName[];
-} {
+}
+
+export function assignUniqueNames(found: readonly Project[]): NamedProjects {
+  const byNode = [...new Set(found.map(({ node }) => node))].map((node) =>
+    assignNamesOnNode(found.filter((project) => project.node === node)),
+  );
+  return {
+    projects: byNode.flatMap(({ projects }) => projects),
+    duplicates: byNode.flatMap(({ duplicates }) => duplicates),
+  };
+}
+
+function assignNamesOnNode(found: readonly Project[]): NamedProjects {
   const taken = new Set(found.map(({ name }) => name));
   const projects: Project[] = [];
   const duplicates: DuplicateName[] = [];
@@ -39,7 +52,7 @@ export function assignUniqueNames(found: readonly Project[]): {
     if (named.length > 1)
       duplicates.push({
         name,
-        projects: named.map((project) => ({ file: project.files[0] ?? '', stack: project.name })),
+        projects: named.map((project) => ({ file: project.files[0] ?? '', stack: getProjectId(project) })),
       });
   }
   return { projects, duplicates };

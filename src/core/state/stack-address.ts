@@ -1,6 +1,8 @@
 // How an operator addresses a stack: `NAME@NODE`, `NAME@local`, or a bare `NAME`, which can match a stack on any node.
 import { formatStackId, getNodeName, getProjectName } from './stack-id.ts';
 
+export const STACK_ADDRESS = /^[\w-]+(?:@[\w-]+)?$/;
+
 export interface StackAddress {
   readonly name: string;
   /** Null for a bare name. */

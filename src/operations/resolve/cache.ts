@@ -11,7 +11,7 @@ import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
 import { stageInputs } from './inputs/stage-inputs.ts';
 import { getProjectDir } from './paths.ts';
-import { Resolution, type ResolveRequest } from './resolution.ts';
+import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import { fingerprintSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
@@ -101,7 +101,7 @@ export class ResolveCache {
     if (this.#models.size > MAX_MODELS && oldest !== undefined) this.#models.delete(oldest);
     if (result.diagnostics.some(({ severity }) => severity === 'error')) return;
     this.#results.set(desired.stack, result);
-    if (unminted.length > 0) return;
+    if (unminted.length > 0 || !isOnOwnNode(this.#deps, desired.stack)) return;
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
     this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);

@@ -3,10 +3,11 @@ import { relative } from 'node:path';
 import { isDockerIgnored } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
 import { basename, isBelow } from '../../core/spec/repository-path.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { describeUntraced } from './inputs/input-files.ts';
 import type { Scratch } from './inputs/scratch.ts';
 import { getProjectPath, getStacksDir, pathWithin } from './paths.ts';
-import type { Resolution } from './resolution.ts';
+import { isOnOwnNode, type Resolution } from './resolution.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
 export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {
@@ -69,6 +70,7 @@ async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path:
 
 /** Only a warning: the engine mounts the file, and may see files that this process does not. */
 async function checkHostFile(resolution: Resolution, { path, user }: UsedPath): Promise<void> {
+  if (!isOnOwnNode(resolution.deps, resolution.stack.name)) return;
   const isMissing = await resolution.statHost(path).then(
     (stat) => stat === null,
     () => false,
@@ -76,7 +78,7 @@ async function checkHostFile(resolution: Resolution, { path, user }: UsedPath): 
   if (isMissing)
     resolution.warn({
       code: 'REFERENCE_MISSING',
-      summary: `${user} needs ${path}, which does not exist on this host`,
+      summary: `${user} needs ${path}, which does not exist on ${resolution.stack.node === LOCAL_NODE ? 'this host' : `node ${resolution.stack.node}`}`,
       help: "create the file on the engine's host before the deploy",
     });
 }

@@ -23,6 +23,7 @@ import { type Declaration, renderDeclaration } from './declaration.ts';
 import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
+import { checkSecretsOfOtherNodes } from './secrets-of-other-nodes.ts';
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -62,6 +63,7 @@ export async function runPipeline(
   for (const { path, kind } of resolution.hostFiles.values()) if (kind === 'secret') await resolution.statHost(path);
 
   const secrets = findSecretRefs(stack.name, declaration, closed);
+  await checkSecretsOfOtherNodes(resolution, secrets);
   const { values, unminted, marks } = await openSecretRefs(resolution, secrets, identity.salt);
   const open = (ref: string): string => values.get(ref) ?? encodeToken(ref);
   const openVariables = (variables: Variables): Variables =>

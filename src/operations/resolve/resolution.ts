@@ -5,6 +5,8 @@ import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { HostFileStat } from '../../ports/host-files.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -22,6 +24,9 @@ export interface ResolveRequest {
   readonly secretUse: 'open' | 'mint' | 'closed';
   readonly signal: AbortSignal | undefined;
 }
+
+/** False where `validate` resolves the stack of another node with the local ports, so that it contacts no node. */
+export const isOnOwnNode = ({ node = LOCAL_NODE }: Dependencies, stack: string): boolean => getNodeName(stack) === node;
 
 export class Resolution implements ResolveRequest {
   readonly deps: Dependencies;

@@ -46,7 +46,7 @@ export class FleetReader {
   }
 
   async #load(commit: string): Promise<FleetSnapshot> {
-    const { source, state, settings, hostFiles } = this.#deps;
+    const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);
     const listing = await source.list(commit);
     const reader = new RequestReader(this.#deps, hostFiles, this.#compose, listing);
@@ -56,7 +56,9 @@ export class FleetReader {
       repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
       hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
-      nodes: [...new Set([LOCAL_NODE, ...(this.#deps.nodePorts?.keys() ?? [])])],
+      ...(settings.acceptsAnyNode
+        ? {}
+        : { nodes: [...new Set([LOCAL_NODE, ...Object.keys(settings.nodes), ...(nodePorts?.keys() ?? [])])] }),
       deployed: listDeployedStacks(this.#deps),
       nameRecords: state.source.nameRecords.entries(),
     };

@@ -1,5 +1,6 @@
 // What the state directory and the source URL contribute to the names of stacks.
 import type { DeployedStack, LoadedFleet } from '../../core/spec/loaded.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
@@ -33,16 +34,20 @@ export function storeNameRecords(state: State, fleet: LoadedFleet): void {
   for (const [key, record] of fleet.changedNameRecords ?? []) state.source.nameRecords.put(key, record);
 }
 
-/** The stack that `root` addresses. The repository is read only if the state directory cannot tell. */
+/** A stack that `root` addresses on `node`, or on any node if that is null. Git is read only if the state cannot tell. */
 export async function findRootStack(
   deps: Pick<Dependencies, 'store' | 'state'>,
-  readFleet: (() => Promise<LoadedFleet>) | null,
+  node: string | null,
+  readFleet: () => Promise<LoadedFleet | null>,
 ): Promise<string> {
-  const deployed = listDeployedStacks(deps);
-  if (deployed.some(({ name }) => name === 'root')) return 'root';
+  const isOnNode = (id: string): boolean => node === null || getNodeName(id) === node;
+  const isNamedRoot = (id: string): boolean => isOnNode(id) && getProjectName(id) === 'root';
+  const deployed = listDeployedStacks(deps).filter(({ name }) => isOnNode(name));
+  if (deployed.some(({ name }) => isNamedRoot(name))) return 'root';
   const atRoot = deployed.filter(({ directory }) => directory === '');
-  const [first, second] = atRoot.length > 1 ? atRoot.filter(({ isFromArchive }) => !isFromArchive) : atRoot;
-  if (first && !second) return first.name;
-  const fleet = await readFleet?.();
-  return !fleet || fleet.stacks.has('root') || fleet.broken.has('root') ? 'root' : (fleet.rootStack ?? 'root');
+  const [first, ...others] = atRoot.length > 1 ? atRoot.filter(({ isFromArchive }) => !isFromArchive) : atRoot;
+  if (first && others.every(({ name }) => getProjectName(name) === getProjectName(first.name))) return first.name;
+  const fleet = await readFleet();
+  if (!fleet?.rootStack || [...fleet.stacks.keys(), ...fleet.broken.keys()].some(isNamedRoot)) return 'root';
+  return fleet.copies?.get(fleet.rootStack)?.find(isOnNode) ?? fleet.rootStack;
 }

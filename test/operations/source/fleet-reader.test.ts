@@ -141,9 +141,9 @@ it('recognises a running `root` that the database has lost', async () => {
 });
 
 it('finds the stack behind `root` before and after its first deploy', async () => {
-  expect(await findRootStack(sim.deps, () => push({ 'compose.yaml': compose }))).toBe('memory');
+  expect(await findRootStack(sim.deps, null, () => push({ 'compose.yaml': compose }))).toBe('memory');
   await sim.apply();
-  expect(await findRootStack(sim.deps, null)).toBe('memory');
+  expect(await findRootStack(sim.deps, null, async () => null)).toBe('memory');
 });
 
 it.each(['https://example.invalid/team/lab.git/', 'git@example.invalid:lab.git', '/srv/lab/.git', '/srv/lab'])(

@@ -2,6 +2,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
 import { plural } from '../../../core/plural.ts';
+import { STACK_ADDRESS } from '../../../core/state/stack-address.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, listFlag, textFlag } from '../../command.ts';
 import { requireConfirmation } from '../../confirm.ts';
@@ -85,7 +86,7 @@ async function parseTargets(
 ): Promise<{ readonly saved: SavedPlan | null; readonly stacks: readonly string[] }> {
   for (const arg of args) {
     const saved = await readPlan(arg).catch((error: unknown) => {
-      if (/^[\w-]+$/.test(arg)) return null;
+      if (STACK_ADDRESS.test(arg)) return null;
       throw error;
     });
     if (saved === null) continue;

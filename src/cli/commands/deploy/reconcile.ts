@@ -25,10 +25,10 @@ export const command: Command = {
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args: [stack], openApp, call }) {
-    if (!stack && !flags['all']) throw new UsageError('specify a stack or --all');
-    if (stack && flags['all']) throw new UsageError('specify either a stack or --all, not both');
-    const input = { stack, wait: flags['wait'] === true, timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000) };
+  async run({ io, json, flags, args: stacks, openApp, call }) {
+    if (stacks.length === 0 && !flags['all']) throw new UsageError('specify a stack or --all');
+    if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
+    const input = { stacks, wait: flags['wait'] === true, timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000) };
     const app = await openApp('state');
     const { result, details } = await app.deployments.reconcile(input, {
       ...call,

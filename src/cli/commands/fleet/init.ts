@@ -16,7 +16,10 @@ export const command: Command = {
   summary: 'find the Compose projects here and write fleet.yaml',
   usage: '[FOLDER]',
   example: 'windlass init .',
-  flags: { 'dry-run': { type: 'boolean', help: 'write nothing; with -o json, print the whole report' } },
+  flags: {
+    'dry-run': { type: 'boolean', help: 'write nothing; with -o json, print the whole report' },
+    'single-node': { type: 'boolean', help: 'declare all projects for this host, also those in hosts/NAME/' },
+  },
   arity: [0, 1],
   async run(context) {
     const folder = context.args[0] ?? '.';
@@ -28,7 +31,8 @@ export const command: Command = {
     if (isEmpty || hasStarter) return writeStarter(context, folder);
     if (!context.checkout) throw new Error('init needs a way to open a checkout');
     const checkout = await context.checkout(folder);
-    const plan = (await import('../../../core/init/plan-init.ts')).planInit(checkout);
+    const { planInit } = await import('../../../core/init/plan-init.ts');
+    const plan = planInit(checkout, { singleNode: context.flags['single-node'] === true });
     return plan ? writeFleet(context, folder, checkout, plan) : writeStarter(context, folder);
   },
 };

@@ -1,19 +1,28 @@
 // `windlass completion`: generates shell completion scripts from the command declarations.
 
+import { formatStackAddress } from '../../../core/state/stack-address.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 import { GLOBAL_FLAGS } from '../../help.ts';
+import { takesStack } from '../../stack-arguments.ts';
 
 const SHELLS = ['bash', 'zsh', 'fish'];
 
 export const command: Command = {
   path: ['completion'],
   summary: 'print a shell completion script',
+  details: 'The scripts complete stack names with `windlass completion stacks`, which reads only the state directory.',
   usage: SHELLS.join('|'),
   example: 'windlass completion bash > /etc/bash_completion.d/windlass',
   arity: [1, 1],
   outputs: [],
-  async run({ io, args, commands: declared }) {
+  async run({ io, args, commands: declared, hasState, openApp }) {
+    if (args[0] === 'stacks') {
+      const ids = (await hasState?.()) ? await (await openApp('state')).stacks.listIds() : [];
+      for (const address of listAddresses(ids)) io.print(address);
+      return 0;
+    }
     const commands = declared.flatMap(expandAliases);
     if (args[0] === 'bash') io.print(generateBash(commands));
     else if (args[0] === 'zsh') io.print(`autoload -U +X bashcompinit && bashcompinit\n${generateBash(commands)}`);
@@ -22,6 +31,12 @@ export const command: Command = {
     return 0;
   },
 };
+
+/** A local stack needs its node only if the name also exists on another. */
+const listAddresses = (ids: readonly string[]): string[] =>
+  ids.map((id) => (ids.some((other) => other !== id && getProjectName(other) === id) ? formatStackAddress(id) : id));
+
+const LIST_STACKS = 'windlass completion stacks 2>/dev/null';
 
 const expandAliases = (command: Command): Command[] => [
   command,
@@ -37,7 +52,7 @@ const listTopLevelNames = (commands: readonly Command[]): string[] => [
   ...new Set(commands.map((command) => command.path[0] ?? '')),
 ];
 
-/** Completes commands and flags with one `case` statement, and falls back to file names. */
+/** Completes commands, flags and stacks, and falls back to file names. */
 function generateBash(commands: readonly Command[]): string {
   const groups = listTopLevelNames(commands).filter((name) =>
     commands.some((command) => command.path[0] === name && command.path[1]),
@@ -59,10 +74,19 @@ function generateBash(commands: readonly Command[]): string {
     '  COMPREPLY=()',
     `  if [ "$COMP_CWORD" -eq 1 ]; then words="${listTopLevelNames(commands).join(' ')} --help --version"`,
     '  else',
-    '    case "$one" in',
-    `      ${groups.join('|')}) [ "$COMP_CWORD" -gt 2 ] && one="$one $two" ;;`,
-    '      *) case "$cur" in -*) ;; *) return ;; esac ;;',
-    '    esac',
+    `    case "$one" in ${groups.join('|')}) [ "$COMP_CWORD" -gt 2 ] && one="$one $two" ;; esac`,
+    '    case "$cur" in -*) ;; *) case "$one" in',
+    `      ${commands
+      .filter(takesStack)
+      .map(({ path }) => `'${path.join(' ')}'`)
+      .join('|')})`,
+    // Bash splits words at `@`, and replaces only the part that it passes as $2.
+    `        local line="\${COMP_LINE:0:COMP_POINT}"; local word="\${line##* }"; local done="\${word%"$2"}"`,
+    `        COMPREPLY=($(compgen -W "$(${LIST_STACKS})" -- "\${word:-$cur}"))`,
+    `        COMPREPLY=("\${COMPREPLY[@]#"$done"}"); return ;;`,
+    `      ${groups.join('|')}) ;;`,
+    '      *) return ;;',
+    '    esac ;; esac',
     '    case "$one" in',
     ...rows.map(([name, completions]) => `      '${name}') words="${completions}" ;;`),
     '    esac',
@@ -93,6 +117,7 @@ function generateFish(commands: readonly Command[]): string {
       lines.push(
         `complete -c windlass -n ${quote(`__fish_seen_subcommand_from ${first}`)} -a ${second} -d ${quote(command.summary)}`,
       );
+    if (takesStack(command)) lines.push(`complete -c windlass -n ${quote(condition)} -a ${quote(`(${LIST_STACKS})`)}`);
     for (const [name, flag] of Object.entries(command.flags ?? {}))
       lines.push(
         `complete -c windlass -n ${quote(condition)} -l ${name}${flag.short ? ` -s ${flag.short}` : ''}${flag.type === 'string' ? ' -r' : ''} -d ${quote(flag.help)}`,

@@ -1,7 +1,8 @@
 // `windlass vault set`: stores a secret. The value is never an argument, because other users can see those.
 
+import type { SetSecretResult } from '../../../app/vault/secrets.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import { type Command, textFlag } from '../../command.ts';
+import { type Command, listFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { readBounded } from '../../read-bounded.ts';
 import { readScopeFlag, SCOPE_FLAG } from './vault.ts';
@@ -11,7 +12,8 @@ const MAX_VALUE_BYTES = 64 * 1024;
 export const set: Command = {
   path: ['vault', 'set'],
   summary: 'store a secret in the vault',
-  details: 'Reads the value from stdin, a file or a hidden prompt.',
+  details:
+    'Reads the value from stdin, a file or a hidden prompt. For a stack with `nodes`, stack/NAME sets it for every copy.',
   usage: 'KEY',
   example: 'windlass vault set smtp-password --scope stack/shop --from-file password.txt',
   // Allow one extra argument, so that the generic arity error does not echo a secret passed by mistake.
@@ -29,26 +31,30 @@ export const set: Command = {
       throw new UsageError(
         'cannot take a secret from the command line, where other users of this host can read it\n  help     rotate that secret, then pipe the value in, use --from-file, or omit it to be prompted',
       );
-    const name = { key: args[0] ?? '', scope: readScopeFlag(flags, 'fleet') };
+    const key = args[0] ?? '';
+    // The flag has become a list if it names a stack with several copies.
+    const copies = listFlag(flags, 'scope').map((scope) => readScopeFlag({ scope }, null));
+    const scopes = copies.length > 0 ? copies : [readScopeFlag(flags, 'fleet')];
     const file = textFlag(flags, 'from-file');
     const bytes =
       file === undefined
         ? await io.readSecret({
-            question: `Value of ${name.key} (not shown): `,
+            question: `Value of ${key} (not shown): `,
             maxBytes: MAX_VALUE_BYTES + 2,
             signal: stop,
           })
         : await readBounded(file, MAX_VALUE_BYTES + 2, 'a secret');
     const value = decodeSecret(bytes);
     const app = await openApp('state');
-    const stored = await app.vault.set({ ...name, value });
-    const { result } = stored;
-    if (json) io.json(stored);
-    io.log(
-      result === 'same'
-        ? `secret ${name.key} in ${name.scope} already has this value`
-        : `${result === 'made' ? 'created' : 'updated'} secret ${name.key} in ${name.scope}; stacks that use it are redeployed at the next reconcile`,
-    );
+    const stored: SetSecretResult[] = [];
+    for (const scope of scopes) stored.push(await app.vault.set({ key, scope, value }));
+    if (json) io.json(copies.length > 0 ? stored : stored[0]);
+    for (const { scope, result } of stored)
+      io.log(
+        result === 'same'
+          ? `secret ${key} in ${scope} already has this value`
+          : `${result === 'made' ? 'created' : 'updated'} secret ${key} in ${scope}; stacks that use it are redeployed at the next reconcile`,
+      );
     return EXIT.done;
   },
 };

@@ -1,9 +1,11 @@
 // `windlass vault export|import`: transfer all secrets between vaults in an age-encrypted file.
 import { writeFile } from 'node:fs/promises';
+import type { VaultImportResult } from '../../../app/vault/transfer.ts';
 import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, listFlag, textFlag } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import type { Io } from '../../io.ts';
 import { readBounded } from '../../read-bounded.ts';
 
 const MAX_EXPORT_BYTES = 64 * 1024 * 1024;
@@ -82,17 +84,21 @@ export const importVault: Command = {
       identity: identity?.toString('utf8'),
       overwrite: flags['overwrite'] === true,
     });
-    const { made: created, same: unchanged, changed, kept } = result;
     if (json) io.json(result);
-    for (const { key, scope } of kept) io.log(`kept secret ${key} in ${scope}: the export has a different value`);
-    io.log(
-      [
-        `${created.length} created`,
-        `${unchanged.length} unchanged`,
-        ...(changed.length > 0 ? [`${changed.length} overwritten`] : []),
-        ...(kept.length > 0 ? [`${kept.length} kept with a different value; \`--overwrite\` replaces them`] : []),
-      ].join(', '),
-    );
-    return kept.length > 0 ? EXIT.failed : EXIT.done;
+    return reportImport(io, result, 'the export');
   },
 };
+
+/** Returns the exit code. */
+export function reportImport(io: Io, { made, same, changed, kept }: VaultImportResult, source: string): number {
+  for (const { key, scope } of kept) io.log(`kept secret ${key} in ${scope}: ${source} has a different value`);
+  io.log(
+    [
+      `${made.length} created`,
+      `${same.length} unchanged`,
+      ...(changed.length > 0 ? [`${changed.length} overwritten`] : []),
+      ...(kept.length > 0 ? [`${kept.length} kept with a different value; \`--overwrite\` replaces them`] : []),
+    ].join(', '),
+  );
+  return kept.length > 0 ? EXIT.failed : EXIT.done;
+}

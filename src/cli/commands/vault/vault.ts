@@ -10,20 +10,22 @@ import { formatTable } from '../../views/table.ts';
 
 type Scope = SecretName['scope'];
 
-export const SCOPE_FLAG: Flag = { type: 'string', value: 'SCOPE', help: 'stack/NAME, group/NAME or fleet' };
+export const SCOPE_FLAG: Flag = { type: 'string', value: 'SCOPE', help: 'stack/NAME[@NODE], group/NAME or fleet' };
 
-/** Reads --scope, which is required if `fallback` is null. Throws UsageError. */
-export function readScopeFlag(flags: Flags, fallback: Scope | null): Scope {
-  const scope = textFlag(flags, 'scope');
+const SCOPE_NAME = '[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}';
+const SCOPE = new RegExp(`^(?:fleet|group/${SCOPE_NAME}|stack/${SCOPE_NAME}(?:@${SCOPE_NAME})?)$`);
+
+/** Reads a scope flag, which is required if `fallback` is null. Throws UsageError. */
+export function readScopeFlag(flags: Flags, fallback: Scope | null, name = 'scope'): Scope {
+  const scope = textFlag(flags, name);
   if (scope === undefined) {
     if (fallback === null)
       throw new UsageError(
-        '--scope is missing\n  help     pass --scope stack/NAME, --scope group/NAME or --scope fleet',
+        `--${name} is missing\n  help     pass --${name} stack/NAME, --${name} group/NAME or --${name} fleet`,
       );
     return fallback;
   }
-  if (scope !== 'fleet' && !/^(stack|group)\/[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(scope))
-    throw new UsageError(`--scope takes stack/NAME, group/NAME or fleet, not ${scope}`);
+  if (!SCOPE.test(scope)) throw new UsageError(`--${name} takes stack/NAME, group/NAME or fleet, not ${scope}`);
   return scope as Scope;
 }
 
