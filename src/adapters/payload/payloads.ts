@@ -24,6 +24,7 @@ import { ProcessError, type Programs } from '../process/run.ts';
 import type { OpenDataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
+import { gatePrograms } from './gated-programs.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
 import { openLocalDataHost } from './local-data-host.ts';
 import { NodeRootSession } from './node-root-session.ts';
@@ -87,15 +88,8 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   // On a single host, the operator decides whether Windlass starts containers with access to the data.
   const ensureNodeImage = async (): Promise<string | null> =>
     node && (node.name !== LOCAL_NODE || !(await isShared())) ? node.helpers.image.ensure() : null;
-  const helper = openHelperContainerTransport({
-    programs,
-    client,
-    env,
-    image: helperImage,
-    ensureNodeImage,
-    owner,
-    stallMs,
-  });
+  const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
+  const helper = openHelperContainerTransport({ ...docker, ensureNodeImage });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
     'host-path': openHostPathTransport({
       programs,
@@ -105,7 +99,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       stallMs,
     }),
     'helper-container': helper,
-    'engine-api': openEngineApiTransport({ programs, client, env, image: helperImage, owner, stallMs }),
+    'engine-api': openEngineApiTransport(docker),
   };
   const transports = (options.transports ?? DEFAULT_TRANSPORTS).map((kind) => transportsByKind[kind]);
   // It comes last, because a helper container can also access the files of other users.

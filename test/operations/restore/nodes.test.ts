@@ -4,12 +4,12 @@ import { BackupSchedule } from '../../../src/controller/backup-schedule.ts';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Purge } from '../../../src/core/spec/kinds/request.ts';
+import { getNodeName } from '../../../src/core/state/stack-id.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readArchive, readArchiveGroup } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { backupGroup } from '../../../src/operations/backup/backup-group.ts';
 import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
-import { getNodeName } from '../../../src/core/state/stack-id.ts';
 import { deploy } from '../../../src/operations/deploy/deploy.ts';
 import { planPurge, purge } from '../../../src/operations/requests/purge.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
@@ -167,7 +167,12 @@ describe('apps that fleet.yaml places on a node', () => {
     const { outcome } = await world.sim.run(drill(world.ctx, 'api@attic', { signal: never, note }));
     expect([outcome, during.filter((text) => text === 'tables').length]).toEqual(['verified', 2]);
     expect([listVolumes('local'), listVolumes('attic')]).toEqual([[], before]);
-    expect(world.ctx.deps.store.allApplied().map(({ stack }) => stack).sort()).toEqual(['api@attic', 'pg@attic']);
+    expect(
+      world.ctx.deps.store
+        .allApplied()
+        .map(({ stack }) => stack)
+        .sort(),
+    ).toEqual(['api@attic', 'pg@attic']);
   });
 
   it('are restored there through a first boot', async () => {
@@ -188,7 +193,13 @@ it('skips only the scheduled backups and drills of an unreachable node', async (
   await deployFleet();
   const reachable = new Set(['local']);
   const due: string[] = [];
-  const options = { ctx: world.ctx, emit() {}, log() {}, signal: never, isReachable: (node: string) => reachable.has(node) };
+  const options = {
+    ctx: world.ctx,
+    emit() {},
+    log() {},
+    signal: never,
+    isReachable: (node: string) => reachable.has(node),
+  };
   const backups = new BackupSchedule({ ...options, hint: (stack) => void due.push(stack) });
   const drills = new DrillSchedule(options);
   const snapshot = await readSnapshot();

@@ -1,7 +1,9 @@
 // Transfers a volume or folder by running GNU tar in a temporary container with no network, no logging and minimal
 // capabilities. The container is always removed, even after cancellation.
+
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { ApiClient } from '../../docker/api/client.ts';
 import { classifyEngineError } from '../../docker/engine-errors.ts';
@@ -121,7 +123,7 @@ export function openHelperContainerTransport(options: {
       await remove(name);
     } catch (error) {
       abandoned.add(name);
-      if (!hasFailed || (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE')) throw error;
+      if (!hasFailed || (error instanceof Fault && isEngineUnavailable(error.code))) throw error;
     }
   }
 
