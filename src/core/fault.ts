@@ -90,7 +90,7 @@ export const FAULTS = {
   },
   NODE_CHANGED: {
     retry: 'manual',
-    help: 'a deploy never moves data: use `windlass request move STACK --node NODE`, or revert the change of the node. To start empty on purpose, run `windlass apply STACK --without-data`; the old data is kept',
+    help: 'revert the change, or bring the data along with `windlass request move STACK --node NODE`. `windlass apply STACK --without-data` starts empty and keeps the old data',
   },
   STACK_RENAMED: {
     retry: 'manual',

@@ -132,7 +132,7 @@ describe('clearStack', () => {
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
     ['uninstall', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/']],
-    ['purge', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/', 'previous/']],
+    ['purge', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/', 'previous/', 'left-data/']],
     [
       'drill-end',
       [
@@ -142,6 +142,7 @@ describe('clearStack', () => {
         'rejected-images/',
         'refused/',
         'previous/',
+        'left-data/',
         'heals/',
         'secrets/',
         'generation/',

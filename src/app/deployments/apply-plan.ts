@@ -15,6 +15,7 @@ import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { toNodeFault } from '../nodes/node-fault.ts';
 import { findFollowUpWork } from './follow-up.ts';
 import { baseDeployOptions, type PlanView } from './plan.ts';
 import {
@@ -83,7 +84,9 @@ export async function applyPlan(
       if (fault && conclusion.rollBack) toRollBack.set(planned, fault);
     }
     for (const [planned, fault] of toRollBack)
-      await rollBack(ctx.forStack(planned.name), planned, fault, view, note, options);
+      await rollBack(ctx.forStack(planned.name), planned, fault, view, note, options).catch((error: unknown) =>
+        note(`${planned.name}: cannot be rolled back: ${toNodeFault(ctx, error).message}`),
+      );
   }
   await recoverStacks((outcome?.notStarted ?? []).filter((name) => view.interrupted.has(name)));
   if (outcome) await updateWaitingStatuses(ctx, view, outcome, failures);
@@ -137,12 +140,15 @@ async function followUp(
   // One repair may cause the next. Each stack is repaired at most once, so that a cycle ends.
   while (!options.stop?.aborted && !options.signal?.aborted) {
     // After a failure the engine may be unreachable, and that failure is the one to report.
-    const stacks = await findFollowUpWork(ctx, view, (name) => done.has(name) || isSkipped(name)).catch(
-      (error: unknown) => {
-        if (failures.size === 0) throw error;
-        return [];
-      },
-    );
+    const stacks = await findFollowUpWork(
+      ctx,
+      view,
+      (name) => done.has(name) || isSkipped(name),
+      (name, fault) => failures.set(name, fault),
+    ).catch((error: unknown) => {
+      if (failures.size === 0) throw error;
+      return [];
+    });
     if (stacks.length === 0) return;
     const outcome = await deployUnblocked({ ...baseDeployOptions(ctx, view), ...options, stacks });
     for (const planned of stacks) {

@@ -1,10 +1,13 @@
 // Finds the work that an apply has caused in stacks that were already deployed or in sync, such as removing a network
 // that its last user has just left. No order of the stacks can avoid it: that user needed the new network first.
+
 import type { Cause } from '../../core/diff/change.ts';
 import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
+import type { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
 import { isLocked } from '../../state/leases.ts';
+import { toNodeFault } from '../nodes/node-fault.ts';
 import type { PlanView } from './plan.ts';
 
 const CROSS_STACK_CAUSES: ReadonlySet<Cause> = new Set([
@@ -21,6 +24,7 @@ export async function findFollowUpWork(
   ctx: OperationContext,
   view: PlanView,
   isSkipped: (stack: string) => boolean,
+  onNodeFault: (stack: string, fault: Fault) => void,
 ): Promise<readonly EvaluatedStack[]> {
   const candidates = view.evaluations.filter(
     (evaluation): evaluation is EvaluatedStack =>
@@ -33,13 +37,20 @@ export async function findFollowUpWork(
   const current = await Promise.all(
     candidates.map(async (planned) => {
       const { evaluator, observer } = ctx.forStack(planned.name);
-      return evaluator.reevaluate(planned, await observer.observe([planned.name]));
+      try {
+        return [await evaluator.reevaluate(planned, await observer.observe([planned.name]))];
+      } catch (error) {
+        onNodeFault(planned.name, toNodeFault(ctx, error));
+        return [];
+      }
     }),
   );
-  return current.filter(
-    ({ diff, attempt }) =>
-      !attempt && diff.situation === 'drift' && diff.changes.every(({ cause }) => CROSS_STACK_CAUSES.has(cause)),
-  );
+  return current
+    .flat()
+    .filter(
+      ({ diff, attempt }) =>
+        !attempt && diff.situation === 'drift' && diff.changes.every(({ cause }) => CROSS_STACK_CAUSES.has(cause)),
+    );
 }
 
 const dependsOnOtherStacks = ({ resolved: { desired }, index }: EvaluatedStack): boolean =>

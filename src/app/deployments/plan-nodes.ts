@@ -61,16 +61,17 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   const { stacks, broken } = snapshot.fleet;
   let ctx: OperationContext;
   let index: ObservedIndex;
+  let separate: readonly StackEvaluation[];
   try {
     ctx = parent.forNode(node);
     // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
     index = await ctx.observer.observe(
       [...stacks.keys(), ...broken.keys()].filter((name) => getNodeName(name) === node),
     );
+    separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
   } catch (error) {
     return markUnknown(node, input, toNodeFault(parent, error));
   }
-  const separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
   const held = await findHolds(ctx, separate, snapshot, input.withoutData);
   const removable = filterByNode(outgoing.pruned, node);
   const leaving = await findNodeHandovers(ctx, snapshot, removable);

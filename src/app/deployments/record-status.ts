@@ -39,7 +39,9 @@ export async function updateIdleStatuses(
   );
   const byNode = Map.groupBy(untouched, ({ name }) => getNodeName(name));
   await Promise.all(
-    [...byNode].map(([node, stacks]) => updateIdleOnNode(ctx.forNode(node), { ...view, held }, stacks)),
+    [...byNode].map(([node, stacks]) =>
+      orMarkUnknown(ctx, stacks, view.snapshot, updateIdleOnNode(ctx.forNode(node), { ...view, held }, stacks)),
+    ),
   );
 }
 
@@ -48,8 +50,7 @@ async function updateIdleOnNode(
   view: PlanView,
   stacks: readonly EvaluatedStack[],
 ): Promise<void> {
-  const index = await orMarkUnknown(ctx, stacks, view.snapshot, ctx.observer.observe(stacks.map(({ name }) => name)));
-  if (!index) return;
+  const index = await ctx.observer.observe(stacks.map(({ name }) => name));
   for (const planned of stacks) {
     // With secrets still to be generated, the stack would be resolved again, and the vault might refuse that.
     const evaluated = planned.resolved.unminted.length > 0 ? planned : await ctx.evaluator.reevaluate(planned, index);
