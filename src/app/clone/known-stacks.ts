@@ -27,13 +27,19 @@ export async function checkStacks(
   const listed = listKnownStacks(inventory);
   // The request's schema reports a name that no stack can have.
   const unlisted = stacks.filter((stack) => /^[a-z0-9_-]+$/.test(stack) && !listed.includes(stack));
-  if (unlisted.length === 0) return [];
+  const elsewhere = stacks.filter((stack) => stack.includes('@') && !listed.includes(stack));
+  const [unknown] = elsewhere;
+  if (unknown !== undefined && inventory?.isComplete && !mayBeGone && !allowsUnknown)
+    throw new UsageError(
+      `stack ${unknown} not found in ${inventory.origin}\n  known    ${formatNameList(listed) || 'no stacks'}\n  help     if the name is right, pass --allow-unknown`,
+    );
+  const warnings = elsewhere.map((stack) => `this clone cannot confirm that stack ${stack} exists`);
+  if (unlisted.length === 0) return warnings;
   const paths = [...new Set((await clone.history(commit, '')).map(({ path }) => path))].filter((path) =>
     STACK_FILE.test(path),
   );
   const getFolder = (path: string): string | undefined => STACK_FILE.exec(path)?.[1];
   const folders = [...new Set(paths.flatMap((path) => getFolder(path) ?? []))];
-  const warnings: string[] = [];
   for (const stack of unlisted.filter((name) => !folders.includes(name))) {
     const closest = findClosestMatch(stack, [...listed, ...folders]);
     const nearby = paths.filter((path) => [undefined, closest].includes(getFolder(path)));

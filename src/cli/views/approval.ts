@@ -1,5 +1,6 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 
+import { getRequestTarget, listReplacedStacks, listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
 import { escapeInvisible } from '../../core/escape-text.ts';
@@ -26,18 +27,21 @@ export function describeDataLoss(request: Request): readonly string[] {
       ];
     case 'Restore':
       return [
-        `The data of ${request.target ?? request.stack} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
+        `The data of ${getRequestTarget(request)} is replaced with archive ${shortenId(request.archive)}, which lacks anything written since that backup.`,
         request.safety === 'none'
           ? 'The live data is not backed up first (safety: none) and is permanently lost.'
           : 'The live data is backed up first, so it can be restored.',
         ...(request.then === 'follow-git'
           ? []
-          : [`${request.target ?? request.stack} is then held at the restored state until it is resumed.`]),
+          : [`${getRequestTarget(request)} is then held at the restored state until it is resumed.`]),
       ];
     case 'Recover': {
-      const names = request.stacks.map((stack) => request.rename?.[stack] ?? stack);
+      const names = listRequestTargets(request);
       return [
         `The data of ${names.join(', ')} is replaced with archive ${shortenId(request.archive)}, in dependency order.`,
+        ...listReplacedStacks(request).map(
+          (stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept there.`,
+        ),
         request.safety === 'none'
           ? 'The live data is not backed up first (safety: none) and is permanently lost.'
           : 'The live data is backed up first, so it can be restored.',
@@ -45,10 +49,10 @@ export function describeDataLoss(request: Request): readonly string[] {
     }
     case 'Clone':
       return [
-        `${request.stack} is copied to ${request.target}; ${request.stack} itself loses nothing.`,
+        `${request.stack} is copied to ${getRequestTarget(request)}; ${request.stack} itself loses nothing.`,
         request.secrets === 'copy'
-          ? `Its secrets are copied, so ${request.target} gets the same access as ${request.stack}.`
-          : `${request.target} gets newly generated secrets.`,
+          ? `Its secrets are copied, so ${getRequestTarget(request)} gets the same access as ${request.stack}.`
+          : `${getRequestTarget(request)} gets newly generated secrets.`,
       ];
     case 'Move':
       return [

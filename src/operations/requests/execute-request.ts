@@ -3,7 +3,7 @@ import { asFault, Fault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
-import { listAffectedStacks } from '../../core/spec/kinds/request.ts';
+import { listAffectedStacks, listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Receipt } from '../../ports/ledger.ts';
@@ -17,7 +17,7 @@ import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '..
 import { withLeases } from '../with-leases.ts';
 import { listChangedStacks } from './claimed-stacks.ts';
 import { authoriseAtTip, fingerprintDeployed } from './confirm-plan.ts';
-import { holdUnrestoredStacks, listRequestTargets } from './pending-restores.ts';
+import { holdUnrestoredStacks } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
 import type { RequestHost } from './request-host.ts';
 import {

@@ -1,7 +1,7 @@
 // Keeps new stacks from being deployed empty while their approved restore is pending, or after it failed or was
 // cancelled.
 import { asFault } from '../../core/fault.ts';
-import type { Request } from '../../core/spec/kinds/request.ts';
+import { listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { NO_PENDING_RESTORES, type PendingRestores } from '../reconcile/current-hold.ts';
@@ -58,12 +58,6 @@ export function recordPendingRestores(deps: Dependencies, { stacks, abandoned: l
     // This runs on every poll, so write only on change.
     if (stored?.join() !== [...names].sort().join()) state.request.awaitedStacks.put(id, [...names].sort());
   }
-}
-
-export function listRequestTargets(request: Request): readonly string[] {
-  if (request.kind === 'Recover') return request.stacks.map((name) => request.rename?.[name] ?? name);
-  if (request.kind === 'Purge') return [];
-  return [request.target ?? request.stack];
 }
 
 /**

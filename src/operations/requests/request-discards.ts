@@ -1,7 +1,7 @@
 // Reports the live data that a request would replace or delete, so that approvers can see what is at stake.
 import { Fault } from '../../core/fault.ts';
 import type { Discard } from '../../core/request/discard.ts';
-import type { Request } from '../../core/spec/kinds/request.ts';
+import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
@@ -20,14 +20,16 @@ export async function listRequestDiscards(
 ): Promise<readonly Discard[]> {
   const { deps } = ctx;
   if (request.kind === 'Purge') {
+    const { deps, observer } = ctx.forStack(request.stack);
     const selection = await resolvePurgeVolumes(ctx, request);
     if (selection.kind === 'wait') throw new Fault('NOT_FOUND', selection.why);
     const volumes = [...selection.names].sort().map((name) => ({ kind: 'volume' as const, name }));
     return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
-  const { archives } = requireArchiveTools(deps);
+  const { archives } = requireArchiveTools(ctx.deps);
   const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
+    const { deps } = ctx.forStack(target);
     const { manifest } = await readArchive(archives, archive);
     return measureDiscards(
       ctx,
@@ -37,12 +39,12 @@ export async function listRequestDiscards(
       signal,
     );
   };
-  if (request.kind === 'Restore') return measureReplaced(request.archive, request.target ?? request.stack);
+  if (request.kind === 'Restore') return measureReplaced(request.archive, getRequestTarget(request));
   const { members } = await readArchiveGroup(archives, request.archive);
   const discards: Discard[] = [];
   for (const { stack, archive } of members)
     if (request.stacks.includes(stack))
-      discards.push(...(await measureReplaced(archive, request.rename?.[stack] ?? stack)));
+      discards.push(...(await measureReplaced(archive, getRecoverTarget(request, stack))));
   return discards;
 }
 

@@ -1,7 +1,7 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
-import type { Request } from '../../core/spec/kinds/request.ts';
+import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
@@ -31,7 +31,7 @@ export async function planRequestOperation(
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'purge', plan: planned.plan } };
       }
       case 'Restore': {
-        const planned = await planRestore(ctx, request, signal);
+        const planned = await planRestore(ctx, { ...request, target: getRequestTarget(request) }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
       case 'Recover': {
@@ -59,8 +59,7 @@ function formatPortHelp(request: Request, { code, data }: Fault): string {
   if (code !== 'PORT_TAKEN' || request.kind === 'Purge' || typeof data['service'] !== 'string') return '';
   let name = data['service'];
   if (request.kind === 'Recover') {
-    const { stacks, rename } = request;
-    const stack = stacks.find((source) => (rename?.[source] ?? source) === data['stack']);
+    const stack = request.stacks.find((source) => getRecoverTarget(request, source) === data['stack']);
     if (stack === undefined) return '';
     name = `${stack}.${name}`;
   }

@@ -1,5 +1,6 @@
 // Builds request documents from arguments and flags. `readRequest` validates them afterwards.
 
+import { getProjectName } from '../../../core/state/stack-id.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Flags, listFlag, textFlag } from '../../command.ts';
 
@@ -100,6 +101,7 @@ export function buildRestoreDocument([stack]: readonly string[], flags: Flags): 
     ...buildHeader('Restore'),
     stack,
     target: textFlag(flags, 'target'),
+    node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
     ...readOverrides(flags),
     ...Object.fromEntries(readRestoreOptions(flags)),
@@ -110,6 +112,7 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
   return omitUndefined({
     ...buildHeader('Recover'),
     stacks: splitCommas(requireFlag(flags, 'stacks', 'pg,sso')),
+    node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
     rename: readMap(flags, 'rename', (text) => text),
     ports: readPortsByStack(flags),
@@ -119,11 +122,12 @@ export function buildRecoverDocument(_: readonly string[], flags: Flags): Reques
   });
 }
 
-export function buildCloneDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+export function buildCloneDocument([stack = '']: readonly string[], flags: Flags): RequestDocument {
+  const keepsName = flags['node'] !== undefined && flags['target'] === undefined;
   return omitUndefined({
     ...buildHeader('Clone'),
     stack,
-    target: requireFlag(flags, 'target', 'shop-test'),
+    target: keepsName ? getProjectName(stack) : requireFlag(flags, 'target', 'shop-test'),
     archive: textFlag(flags, 'archive'),
     node: textFlag(flags, 'node'),
     secrets: textFlag(flags, 'secrets'),

@@ -9,6 +9,7 @@ import {
   listCandidates,
 } from '../../../app/clone/known-archives.ts';
 import { checkStacks } from '../../../app/clone/known-stacks.ts';
+import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
 import { readPublishedStatus } from '../../../app/published/read-status.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { PublishedArchive } from '../../../core/published/document.ts';
@@ -31,13 +32,14 @@ export async function pinArchive(
   context: CommandContext,
   service: CloneService,
   commit: string,
-  document: RequestDocument,
+  typed: RequestDocument,
 ): Promise<PinnedRequest> {
+  const inventory = await readInventory(context, service, commit, typed['archive']);
+  const document = pinStackIds(typed, inventory);
   const { kind, stack, stacks = [stack], archive: given } = document;
   const need: ArchiveNeed = { stacks: stacks as readonly string[], acceptsGroup: kind === 'Recover' };
   const isFullId = typeof given === 'string' && given.length === 64;
   const allowsUnknown = context.flags['allow-unknown'] === true;
-  const inventory = await readInventory(context, service, commit, given);
   const check = { stacks: need.stacks, mayBeGone: kind === 'Purge', allowsUnknown };
   const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };

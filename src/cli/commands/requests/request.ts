@@ -113,7 +113,7 @@ export const restore: Command = {
   usage: 'STACK [--archive ID|latest] [--pr|--push]',
   example: 'windlass request restore shop --archive latest --reason "undo the broken import" --pr',
   arity: [1, 1],
-  flags: { archive, target, ...overrideFlags, ...restoreFlags, ...commonFlags },
+  flags: { archive, target, node, ...overrideFlags, ...restoreFlags, ...commonFlags },
   run: (context) => createRequest(context, buildRestoreDocument),
 };
 
@@ -127,7 +127,8 @@ export const recover: Command = {
   arity: [0, 0],
   flags: {
     archive,
-    stacks: { type: 'string', value: 'NAME,…', help: 'the stacks to recover' },
+    stacks: { type: 'string', value: 'NAME,…', help: "the stacks to recover; '*@NODE' selects all of a node's" },
+    node: { ...node, help: 'recover onto this node, and replace the copies on their old node' },
     rename: {
       type: 'string',
       multiple: true,
@@ -150,10 +151,10 @@ export const recover: Command = {
 
 export const clone: Command = {
   path: ['request', 'clone'],
-  summary: 'request a copy of a stack under another name',
+  summary: 'request a copy of a stack under another name or node',
   details:
     'Creates a signed commit and tag, which --pr or --push publishes. The controller copies the stack once the request is approved.',
-  usage: 'STACK --target NAME --reason TEXT',
+  usage: 'STACK --target NAME|--node NAME --reason TEXT',
   example: 'windlass request clone shop --target shop-test --secrets mint --reason "try the upgrade"',
   arity: [1, 1],
   flags: {

@@ -75,8 +75,8 @@ const Rule = Type.Object(
     operation: oneOf(RULED_OPERATIONS, { description: RULED_OPERATIONS.join(', ') }),
     stacks: Type.Array(
       Type.String({
-        pattern: '^!?[a-z0-9_*?-]{1,63}$',
-        description: 'the name of a stack, or a glob of names such as "db-*"',
+        pattern: '^!?[a-z0-9_*?-]{1,63}(?:@[a-z0-9_*?-]{1,63})?$',
+        description: 'the name of a stack, or a glob of names such as "db-*", on every node; "shop@attic" or "*@prod" selects nodes',
       }),
       { minItems: 1, maxItems: 200, description: 'names or globs of stacks' },
     ),

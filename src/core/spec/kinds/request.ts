@@ -1,5 +1,6 @@
 // The schemas of request files. Each describes one operation on data; the policy and signatures authorize it.
 import { type Static, Type } from 'typebox';
+import { formatStackId, getProjectName } from '../../state/stack-id.ts';
 import { documentHeader, Identifier, mapOf, Name, oneOf, Port, Service, strict } from './common.ts';
 
 /** Only one format is allowed, UTC with whole seconds, so that a time in a signed file is unambiguous. */
@@ -20,6 +21,13 @@ export const formatInstant = (ms: number): string => `${new Date(ms).toISOString
 const Archive = Type.String({
   pattern: '^[0-9a-f]{64}$',
   description: 'the full id of an archive, 64 lower-case hex digits; names, tags and short ids are not accepted',
+});
+
+/** A bare name is the stack on `local`, so that a signed request never comes to mean another stack. */
+const StackId = Type.String({
+  pattern: '^[a-z0-9][a-z0-9_-]{0,62}(?:@[a-z0-9][a-z0-9_-]{0,62})?$',
+  description:
+    'NAME for a stack on the local node, or NAME@NODE; names have lower-case letters, digits, `-` and `_`, are at most 63 long and start with a letter or digit',
 });
 
 const commonFields = {
@@ -80,8 +88,9 @@ const secrets = Type.Optional(
 export const Restore = Type.Object(
   {
     ...documentHeader('Restore'),
-    stack: Name,
-    target: Type.Optional(Name),
+    stack: StackId,
+    target: Type.Optional(StackId),
+    node: Type.Optional(Name),
     archive: Archive,
     ...overrides,
     safety,
@@ -96,16 +105,17 @@ export type Restore = Static<typeof Restore>;
 export const Recover = Type.Object(
   {
     ...documentHeader('Recover'),
-    stacks: Type.Array(Name, {
+    stacks: Type.Array(StackId, {
       minItems: 1,
       maxItems: 500,
       uniqueItems: true,
       description: 'the stacks of the group that are recovered',
     }),
     archive: Archive,
-    rename: Type.Optional(mapOf(Name, Name, 'a map of stacks to the names under which they are recovered')),
+    node: Type.Optional(Name),
+    rename: Type.Optional(mapOf(StackId, StackId, 'a map of stacks to the names under which they are recovered')),
     ports: Type.Optional(
-      mapOf(Name, ports, 'a map of stack names in the archive to the ports that their services publish'),
+      mapOf(StackId, ports, 'a map of stack names in the archive to the ports that their services publish'),
     ),
     skipIntegration,
     images,
@@ -125,23 +135,23 @@ export type Recover = Static<typeof Recover>;
 export const Clone = Type.Object(
   {
     ...documentHeader('Clone'),
-    stack: Name,
-    target: Name,
+    stack: StackId,
+    target: StackId,
     archive: Type.Optional(Archive),
     node: Type.Optional(Name),
     secrets,
     ...overrides,
     ...commonFields,
   },
-  { ...strict, title: 'Windlass Clone', description: 'Requests a copy of a stack under another name.' },
+  { ...strict, title: 'Windlass Clone', description: 'Requests a copy of a stack under another name or on another node.' },
 );
 export type Clone = Static<typeof Clone>;
 
 export const Move = Type.Object(
   {
     ...documentHeader('Move'),
-    stack: Name,
-    target: Type.Optional(Name),
+    stack: StackId,
+    target: Type.Optional(StackId),
     node: Type.Optional(Name),
     archive: Type.Optional(Archive),
     ...overrides,
@@ -154,7 +164,7 @@ export type Move = Static<typeof Move>;
 export const Purge = Type.Object(
   {
     ...documentHeader('Purge'),
-    stack: Name,
+    stack: StackId,
     volumes: Type.Union(
       [
         Type.Literal('all'),
@@ -183,18 +193,37 @@ export type RequestOperation = Lowercase<RequestKind>;
 export const getRequestOperation = (request: Request): RequestOperation =>
   request.kind.toLowerCase() as RequestOperation;
 
+const placeOnNode = (stack: string, node: string | undefined): string =>
+  node === undefined ? stack : formatStackId(getProjectName(stack), node);
+
+/** Returns the ID of the stack that a restore, clone or move writes. */
+export const getRequestTarget = ({ stack, target, node }: Pick<Move, 'stack' | 'target' | 'node'>): string =>
+  placeOnNode(target ?? stack, node);
+
+/** Returns the ID under which one of the request's stacks is recovered. */
+export const getRecoverTarget = ({ rename = {}, node }: Pick<Recover, 'rename' | 'node'>, stack: string): string =>
+  placeOnNode(Object.hasOwn(rename, stack) ? rename[stack]! : stack, node);
+
+/** A stack that is recovered onto another node under its own name takes the place of the old copy. */
+export function listReplacedStacks(request: Pick<Recover, 'stacks' | 'rename' | 'node'>): readonly string[] {
+  return request.stacks.filter((stack) => {
+    const target = getRecoverTarget(request, stack);
+    return target !== stack && getProjectName(target) === getProjectName(stack);
+  });
+}
+
+export const listRequestSources = (request: Request): readonly string[] =>
+  request.kind === 'Recover' ? request.stacks : [request.stack];
+
+/** Lists the stacks that the request creates or restores from an archive. */
+export function listRequestTargets(request: Request): readonly string[] {
+  if (request.kind === 'Recover') return request.stacks.map((stack) => getRecoverTarget(request, stack));
+  return request.kind === 'Purge' ? [] : [getRequestTarget(request)];
+}
+
 /**
  * Lists the stacks whose data or secrets the request reads, writes or renames, sorted. The policy must allow all of
  * them.
  */
-export function listAffectedStacks(request: Request): readonly string[] {
-  const touched = new Set<string>();
-  if (request.kind === 'Recover') {
-    for (const stack of request.stacks) touched.add(stack);
-    for (const name of Object.values(request.rename ?? {})) touched.add(name);
-  } else {
-    touched.add(request.stack);
-    if (request.kind !== 'Purge' && request.target !== undefined) touched.add(request.target);
-  }
-  return [...touched].sort();
-}
+export const listAffectedStacks = (request: Request): readonly string[] =>
+  [...new Set([...listRequestSources(request), ...listRequestTargets(request)])].sort();

@@ -2,6 +2,7 @@
 import { parseDuration } from '../../spec/duration.ts';
 import { matchGlobs } from '../../spec/glob.ts';
 import type { Policy, PolicyRule, RuledOperation } from '../../spec/kinds/policy.ts';
+import { getNodeName, getProjectName } from '../../state/stack-id.ts';
 
 export interface MatchingRule {
   /** The rule's zero-based position in the policy. */
@@ -9,9 +10,16 @@ export interface MatchingRule {
   readonly rule: PolicyRule;
 }
 
+/** A glob without a node matches on every node, so that no stack escapes its rule by running elsewhere. */
+const coversStack = ({ stacks }: PolicyRule, stack: string): boolean =>
+  matchGlobs(
+    stacks.map((glob) => (glob.includes('@') ? glob : `${glob}@*`)),
+    `${getProjectName(stack)}@${getNodeName(stack)}`,
+  );
+
 /** Returns the first rule that matches the operation and stack. Without one, the operation must be refused. */
 export function findPolicyRule(policy: Policy, operation: RuledOperation, stack: string): MatchingRule | null {
-  const index = policy.rules.findIndex((rule) => rule.operation === operation && matchGlobs(rule.stacks, stack));
+  const index = policy.rules.findIndex((rule) => rule.operation === operation && coversStack(rule, stack));
   const rule = policy.rules[index];
   return rule === undefined ? null : { index, rule };
 }

@@ -1,10 +1,11 @@
 // Parses and validates a request file, and derives its ID and digest.
 
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
-import { parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/kinds/request.ts';
+import { getRecoverTarget, getRequestTarget, parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/kinds/request.ts';
 import { didYouMean, formatNameList } from '../../spec/suggest.ts';
 import { checkText } from '../../spec/validate/check-document.ts';
 import { MAX_TEXT_BYTES, type Path, parseDocument } from '../../spec/yaml.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../state/stack-id.ts';
 import { decodeUtf8, hashFileBytes } from '../policy/policy-file.ts';
 
 export interface RequestFile {
@@ -67,13 +68,14 @@ export function readRequest(path: string, bytes: Uint8Array): RequestParseResult
       },
     );
   const checked = checkText<RequestKind>(kind, path, text);
-  const request: Request | null = checked.value;
-  if (request === null) return { file: null, diagnostics: checked.diagnostics };
   const errors: Diagnostic[] = [];
+  const addError: AddError = (fieldPath, summary, detail) =>
+    errors.push({ severity: 'error', code: 'REQUEST_INVALID', summary, detail, place: checked.place(fieldPath) });
+  if (checked.value === null) return { file: null, diagnostics: checked.diagnostics };
+  checkNodes(checked.value, addError);
+  const request = normalizeStackIds(checked.value);
   const expiresMs = parseInstant(request.expires);
   const notBeforeMs = request.notBefore === undefined ? null : parseInstant(request.notBefore);
-  const addError = (fieldPath: Path, summary: string, detail: string) =>
-    errors.push({ severity: 'error', code: 'REQUEST_INVALID', summary, detail, place: checked.place(fieldPath) });
   if (expiresMs === null) addError(['expires'], '`expires` is not a valid date', `found ${request.expires}`);
   if (request.notBefore !== undefined && notBeforeMs === null)
     addError(['notBefore'], '`notBefore` is not a valid date', `found ${request.notBefore}`);
@@ -90,10 +92,39 @@ function readKind(value: unknown): string | undefined {
   return typeof kind === 'string' ? kind : undefined;
 }
 
-function checkTargets(request: Request, addError: (fieldPath: Path, summary: string, detail: string) => void): void {
+type AddError = (fieldPath: Path, summary: string, detail: string) => void;
+
+/** Spells `NAME@local` as `NAME`, which is that stack's ID. */
+function normalizeStackIds(request: Request): Request {
+  const toId = (stack: string): string => formatStackId(getProjectName(stack), getNodeName(stack));
+  if (request.kind !== 'Recover') {
+    const target = request.kind === 'Purge' ? undefined : request.target;
+    return { ...request, stack: toId(request.stack), ...(target === undefined ? {} : { target: toId(target) }) };
+  }
+  const { stacks, rename, ports } = request;
+  return {
+    ...request,
+    stacks: stacks.map(toId),
+    ...(rename && { rename: Object.fromEntries(Object.entries(rename).map(([from, to]) => [toId(from), toId(to)])) }),
+    ...(ports && { ports: Object.fromEntries(Object.entries(ports).map(([stack, value]) => [toId(stack), value])) }),
+  };
+}
+
+function checkNodes(request: Request, addError: AddError): void {
+  if (request.kind === 'Purge' || request.node === undefined) return;
+  const targets: readonly (readonly [Path, string])[] =
+    request.kind === 'Recover'
+      ? Object.entries(request.rename ?? {}).map(([from, to]) => [['rename', from], to])
+      : [[['target'], request.target ?? '']];
+  for (const [path, target] of targets)
+    if (target.includes('@') && getNodeName(target) !== request.node)
+      addError(path, `\`${target}\` is not on node ${request.node}`, 'name the node only once');
+}
+
+function checkTargets(request: Request, addError: AddError): void {
   switch (request.kind) {
     case 'Clone':
-      if (request.target === request.stack)
+      if (getRequestTarget(request) === request.stack)
         addError(['target'], 'a stack cannot be cloned onto itself', '`target` must differ from `stack`');
       return;
     case 'Move':
@@ -114,7 +145,7 @@ function checkTargets(request: Request, addError: (fieldPath: Path, summary: str
               `expected one of ${formatNameList(stacks)}`,
             );
       for (const stack of stacks) {
-        const name = Object.hasOwn(rename, stack) ? rename[stack]! : stack;
+        const name = getRecoverTarget(request, stack);
         const other = names.get(name);
         if (other !== undefined)
           addError(

@@ -1,0 +1,39 @@
+// Finds the remote nodes that a request needs now. A request waits for them, and does not fail.
+import { Fault } from '../../core/fault.ts';
+import { listRequestSources, listRequestTargets, type Request } from '../../core/spec/kinds/request.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
+import type { OperationContext } from '../context.ts';
+import { findNodeOutage } from '../runtime/node-outage.ts';
+
+/** The local engine needs no probe: calls to it fail at once, and its outage is reported for the whole fleet. */
+async function findRemoteOutage(ctx: OperationContext, stacks: readonly string[]): Promise<Fault | null> {
+  const remote = stacks.filter((stack) => getNodeName(stack) !== LOCAL_NODE);
+  const unknown = remote.map(getNodeName).find((node) => !ctx.nodeNames.includes(node));
+  if (unknown === undefined) return findNodeOutage(ctx, remote);
+  const known = ctx.nodeNames.toSorted().join(', ');
+  return new Fault('ENGINE_UNREACHABLE', `node ${unknown} is not in windlass.yaml, whose nodes are ${known}`);
+}
+
+/** For a request that is not claimed. An archive stands in for its stack, except in a move, which must stop it. */
+export function findRequestOutage(ctx: OperationContext, request: Request): Promise<Fault | null> {
+  const needsSource = request.kind === 'Purge' || request.kind === 'Move' || request.archive === undefined;
+  return findRemoteOutage(ctx, [...(needsSource ? listRequestSources(request) : []), ...listRequestTargets(request)]);
+}
+
+/** For a claimed request, whose next step may need only one of its nodes. */
+export function findOperationOutage(ctx: OperationContext, id: string, work: RequestOperation): Promise<Fault | null> {
+  return findRemoteOutage(ctx, listNeededStacks(ctx, id, work));
+}
+
+function listNeededStacks({ deps }: OperationContext, id: string, work: RequestOperation): readonly string[] {
+  if (work.operation === 'purge') return [work.plan.stack];
+  if (work.operation === 'recover') return work.plan.layers.flat().map(({ target }) => target);
+  if (work.operation === 'restore') return [work.plan.target];
+  const { stack, target } = work.plan;
+  const record = deps.state.request.clones.get(id);
+  if (work.operation === 'clone') return (record?.archive ?? work.plan.archive) === null ? [stack, target] : [target];
+  if (record?.failed !== undefined || record?.hasFollowed) return [stack];
+  return record?.fencedAtMs === undefined ? [stack, target] : [target];
+}

@@ -1,0 +1,127 @@
+// Moves a stack to another node. The source is stopped for good before the target starts, so only one ever writes.
+import { asFault, Fault } from '../../../core/fault.ts';
+import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
+import type { ClonePlan } from '../../../state/records/clone.ts';
+import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
+import { deleteQuiesceRecords } from '../../backup/quiesce.ts';
+import type { OperationContext } from '../../context.ts';
+import { createMovingHold } from '../../reconcile/request-holds.ts';
+import { findInterruption } from '../../runtime/node-outage.ts';
+import { withLeases } from '../../with-leases.ts';
+import { markReplaced, observeStack, stopForGood } from '../replaced-copies.ts';
+import { describeReplacement, followStack, reinstateHolds } from './follow-stack.ts';
+import {
+  backUpSource,
+  getCurrentHold,
+  isBackupStale,
+  MAX_BACKUP_ATTEMPTS,
+  type MoveContext,
+  restartSource,
+  stopSource,
+  uninstallSource,
+} from './move.ts';
+import { returnWrites } from './return-writes.ts';
+
+/** Throws a transient fault while it must wait, and is then called again. Every step can be repeated. */
+export async function moveToNode(parent: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { stack, target } = plan;
+  const ctx = parent.forStack(stack);
+  const { deps } = ctx;
+  const { id, record, save, signal } = move;
+  if (record().holds === undefined) save({ holdBefore: getCurrentHold(deps, stack), holds: deps.store.holds(stack) });
+  if (record().switchedAtMs === undefined && record().failed === undefined)
+    await handOver(ctx, plan, move).catch((error: unknown) => recordFailure(ctx, plan, move, error));
+  const { failed } = record();
+  if (failed !== undefined) {
+    if (!record().isUndone) await undoMove(ctx, plan, move);
+    throw new Fault(failed.code as Fault['code'], `${failed.message}; ${stack} ${record().source?.state}`);
+  }
+  if (!record().hasFollowed) {
+    await followStack(ctx, plan, record().holds ?? [], signal);
+    save({ hasFollowed: true, source: { stack, state: `stopped; ${target} is ready` } });
+  }
+  const help = await describeReplacement(ctx, stack, target);
+  deleteQuiesceRecords(ctx, stack);
+  const applied = deps.store.applied(stack);
+  if (applied) await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
+  // The uninstall deleted the stack's state, including the hold.
+  markReplaced(deps, stack, target, `the stack was moved to ${target}${help}`);
+  save({ source: { stack, state: `uninstalled; its volumes are orphaned${help}` } });
+}
+
+async function handOver(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { store, clock } = ctx.deps;
+  const { id, record, save } = move;
+  const { stack, target } = plan;
+  if (record().fencedAtMs === undefined) {
+    // The hold keeps deploys and drift repair from starting the source.
+    store.putHold(stack, createMovingHold(target, id, clock.nowMs()));
+    await move.copyImages();
+    for (let attempt = 1; record().fencedAtMs === undefined; attempt++) {
+      if (attempt > MAX_BACKUP_ATTEMPTS)
+        throw new Fault('PAYLOAD_CHANGED', `cannot move ${stack}: its containers restarted during every backup attempt`);
+      await backUpSource(ctx, plan, move);
+      await withLeases(ctx.deps, [stack], { signal: move.signal, outermost: true }, (signal) =>
+        fenceSource(ctx, plan, { ...move, signal }),
+      );
+    }
+  }
+  await move.restoreTarget();
+  save({ switchedAtMs: clock.nowMs() });
+}
+
+/** Stores `fencedAtMs` once the source cannot start by itself and has not run since its archive was taken. */
+async function fenceSource(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { deps } = ctx;
+  const { id, record, save, signal } = move;
+  const { stack, target } = plan;
+  const policies = (await observeStack(ctx, stack)).flatMap(({ id: container, detail }) =>
+    detail === null || detail.resources.restart === 'no' ? [] : [[container, detail.resources.restart] as const],
+  );
+  save({ restartPolicies: { ...Object.fromEntries(policies), ...record().restartPolicies } });
+  for (const [container] of policies) await deps.engine.setRestartPolicy(container, 'no', signal);
+  // This check must come after the policies are off: until then, a restart of the engine starts the containers.
+  if (plan.archive === null && (await isBackupStale(ctx, plan))) {
+    save({ archive: null, backupAtMs: null, restore: null });
+    return;
+  }
+  await stopSource(ctx, stack, id, signal);
+  await stopForGood(ctx, stack, signal);
+  markReplaced(deps, stack, target, `request ${id} is moving the stack to ${target}`);
+  save({ fencedAtMs: deps.clock.nowMs(), source: { stack, state: `stopped until ${target} is ready` } });
+}
+
+/** Throws unless the move has failed and nothing of the target is left. */
+async function recordFailure(ctx: OperationContext, plan: ClonePlan, move: MoveContext, error: unknown): Promise<void> {
+  const { deps } = ctx;
+  const { stack, target } = plan;
+  const fault = asFault(error, 'RESTORE_FAILED');
+  const message = deps.redact(fault.message);
+  const isFenced = move.record().fencedAtMs !== undefined;
+  const mayWrite =
+    isFenced &&
+    (deps.store.applied(target) !== null || listUnfinishedRestores(deps).some(({ plan }) => plan.target === target));
+  const interruption = await findInterruption(ctx, isFenced ? [target] : [stack, target], fault, move.signal);
+  if (interruption === null && !mayWrite) return move.save({ failed: { code: fault.code, message } });
+  if (mayWrite && !move.signal.aborted)
+    move.save({ source: { stack, state: `stays stopped until ${target} is ready or confirmed stopped: ${message}` } });
+  throw interruption ?? new Fault('LOCK_HELD', `the restore of ${target} has not ended: ${message}`);
+}
+
+async function undoMove(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+  const { deps } = ctx;
+  const { id, record, save, signal } = move;
+  const { stack, target } = plan;
+  if (record().returned === undefined) {
+    deps.store.putHold(stack, createMovingHold(target, id, deps.clock.nowMs()));
+    save({ returned: await returnWrites(ctx, plan, move) });
+  }
+  const { restartPolicies = {}, returned, holds = [] } = record();
+  for (const { id: container } of await observeStack(ctx, stack)) {
+    const policy = restartPolicies[container];
+    if (policy !== undefined) await deps.engine.setRestartPolicy(container, policy, signal);
+  }
+  await restartSource(ctx, plan, move);
+  await reinstateHolds(ctx, stack, holds, signal);
+  save({ isUndone: true, ...(returned ? { source: { stack, state: returned } } : {}) });
+}

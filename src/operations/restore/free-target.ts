@@ -1,0 +1,43 @@
+// Checks that a stack which arrives on another node overwrites nothing there.
+import { getProjectName } from '../../core/state/stack-id.ts';
+import { describeLocation } from '../../ports/data-mover.ts';
+import type { RestorePlan } from '../../state/records/restore-plan.ts';
+import { requireArchiveTools } from '../archive/read-archive.ts';
+import type { OperationContext } from '../context.ts';
+import { locateLivePath } from './plan/archived-paths.ts';
+
+/** Describes the first of the volumes that exists on the target's node, or returns null. */
+export async function findTakenVolume(
+  parent: OperationContext,
+  target: string,
+  names: readonly string[],
+): Promise<string | null> {
+  const ctx = parent.forStack(target);
+  const { volumes } = (await ctx.observer.observe('known')).observed;
+  const taken = volumes.find(({ name, project }) => names.includes(name) || project === getProjectName(target));
+  return taken ? `volume ${taken.name} already exists on node ${ctx.node.name}: purge or remove it first` : null;
+}
+
+/** Describes an external volume or host path that holds data and that the restore would replace, or returns null. */
+export async function findTakenData(
+  parent: OperationContext,
+  plan: RestorePlan,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { deps, node } = parent.forStack(plan.target);
+  const { payloads } = requireArchiveTools(deps);
+  const locations = [];
+  for (const { live } of plan.volumes)
+    if (live !== undefined && (await payloads.inspectVolume(live, signal)))
+      locations.push({ kind: 'volume' as const, name: live });
+  for (const folder of plan.folders) {
+    const { isOnHost, ...location } = await locateLivePath(deps, plan, folder);
+    if (isOnHost) locations.push(location);
+  }
+  for (const location of locations) {
+    const contents = await payloads.findContents(location, signal);
+    if (contents !== 'missing' && contents !== 'empty')
+      return `${describeLocation(location)} already holds data on node ${node.name}: move it away first`;
+  }
+  return null;
+}

@@ -1,0 +1,46 @@
+// Plans a restore whose target may be on another node than the archived stack.
+import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { RestoreRequest } from '../../state/records/restore-plan.ts';
+import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import type { OperationContext } from '../context.ts';
+import { copyImages } from '../images/copy-images.ts';
+import { findNodeOutage } from '../runtime/node-outage.ts';
+import { findTakenData, findTakenVolume } from './free-target.ts';
+import { planRestore } from './plan/plan-restore.ts';
+import type { RestorePlanResult } from './plan/restore-plan.ts';
+
+export interface TransferOptions {
+  readonly plannedProviders?: ReadonlyMap<string, string>;
+  readonly stopped?: readonly Applied[];
+  /** Set if the archived stack's node must not be contacted. */
+  readonly isSourceDead?: boolean;
+}
+
+/** Like `planRestore`. A stack that is new on its node gets its images from the old one, and replaces nothing. */
+export async function planTransfer(
+  ctx: OperationContext,
+  request: RestoreRequest,
+  signal: AbortSignal,
+  { plannedProviders, stopped, isSourceDead }: TransferOptions = {},
+): Promise<RestorePlanResult> {
+  const { stack, target = stack } = request;
+  const plan = () => planRestore(ctx, request, signal, plannedProviders, stopped);
+  if (getNodeName(stack) === getNodeName(target) || ctx.deps.store.applied(target)) return plan();
+  const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
+  const ownNames = manifest.volumes.flatMap(({ name, key, external }) =>
+    external || name === `${manifest.project}_${key}` ? [] : name,
+  );
+  const volume = await findTakenVolume(ctx, target, ownNames);
+  if (volume !== null) return { kind: 'wait', why: volume };
+  const canCopy = !isSourceDead && request.images !== 'current' && ctx.nodeNames.includes(getNodeName(stack));
+  if (canCopy && manifest.stack === stack && (await findNodeOutage(ctx, [stack])) === null) {
+    const pins = manifest.images.flatMap(({ reference, imageId, digest }) =>
+      imageId === null ? [] : { reference, id: imageId, digest },
+    );
+    await copyImages(ctx.forStack(stack), ctx.forStack(target), pins, signal);
+  }
+  const result = await plan();
+  const why = result.kind === 'plan' ? await findTakenData(ctx, result.plan, signal) : null;
+  return why === null ? result : { kind: 'wait', why };
+}

@@ -1,0 +1,96 @@
+// Keeps the old copy of a stack down after a move or recovery has put the stack on another node.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+type HoldStore = Pick<Dependencies, 'store'>;
+
+/** Returns the ID of the stack that has taken this one's place, or null. */
+export const findReplacement = ({ store }: HoldStore, stack: string): string | null =>
+  store.holds(stack).find(({ replacedBy }) => replacedBy !== undefined)?.replacedBy ?? null;
+
+/** Maps each old copy to the stack that has taken its place. */
+export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, string> =>
+  new Map(
+    [...store.allHolds()].flatMap(([stack, holds]) =>
+      holds.flatMap(({ replacedBy }) => (replacedBy === undefined ? [] : [[stack, replacedBy] as const])),
+    ),
+  );
+
+/** Every operation that can start a stack's containers must call this first. */
+export function assertNotReplaced(deps: HoldStore, stack: string): void {
+  const replacement = findReplacement(deps, stack);
+  if (replacement !== null)
+    throw new Fault('USAGE', `cannot start ${stack}: ${replacement} has taken its place, and both would accept writes`, {
+      data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/moving.md to go back` },
+    });
+}
+
+/** Unlike the hold of a rename, this one outlasts changes in git: the old node still has outdated data. */
+export function markReplaced(deps: Dependencies, stack: string, replacedBy: string, reason: string): void {
+  const hold: Hold = { kind: 'held', reason, sinceMs: deps.clock.nowMs(), untilMs: 0, service: '', because: 'moved' };
+  deps.store.putHold(stack, { ...hold, replacedBy });
+}
+
+export const isActiveContainer = ({ state }: ObservedContainer): boolean =>
+  state === 'running' || state === 'restarting' || state === 'paused';
+
+export const observeStack = async (ctx: OperationContext, stack: string): Promise<readonly ObservedContainer[]> =>
+  listProjectContainers(await ctx.forStack(stack).observer.observe([getProjectName(stack)]), getProjectName(stack));
+
+/** Also turns the restart policies off, because the engine starts even a stopped `restart: always` container at boot. */
+export async function stopForGood(
+  ctx: OperationContext,
+  stack: string,
+  signal: AbortSignal,
+): Promise<readonly ObservedContainer[]> {
+  const { engine } = ctx.forStack(stack).deps;
+  const containers = await observeStack(ctx, stack);
+  for (const { id, detail } of containers)
+    if (detail?.resources.restart !== 'no') await engine.setRestartPolicy(id, 'no', signal);
+  // The engine may have restarted a container in the meantime.
+  const active = (await observeStack(ctx, stack)).filter(isActiveContainer);
+  await Promise.all(active.map(({ id }) => engine.stop(id, signal)));
+  return containers;
+}
+
+/** The old copies that this process has already stopped, so that a pass costs no further calls for them. */
+const disarmed = new WeakMap<OperationContext, Set<string>>();
+
+/**
+ * Stops and reports the replaced copies on the context's node, and keeps their containers and data. Call it with each
+ * observation of the node, before anything else acts on it.
+ */
+export async function stopReplacedCopies(
+  ctx: OperationContext,
+  index: ObservedIndex,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const known = disarmed.get(ctx) ?? new Set<string>();
+  disarmed.set(ctx, known);
+  const stopped: string[] = [];
+  for (const [stack, replacement] of listReplacements(ctx.deps)) {
+    if (getNodeName(stack) !== ctx.node.name) continue;
+    const containers = listProjectContainers(index, getProjectName(stack));
+    if (containers.every((container) => known.has(container.id) && !isActiveContainer(container))) continue;
+    const before = await stopForGood(ctx, stack, signal);
+    for (const { id } of before) known.add(id);
+    if (before.every((container) => !isActiveContainer(container) && container.detail?.resources.restart === 'no'))
+      continue;
+    stopped.push(stack);
+    publishEvent(ctx.deps, {
+      stack,
+      level: 'warning',
+      reason: 'OldCopyStopped',
+      message: `stopped the old copy on node ${ctx.node.name}, because ${replacement} has replaced it; its data is kept, and may hold writes that ${replacement} lacks`,
+      revision: '',
+    });
+  }
+  return stopped;
+}

@@ -1,0 +1,28 @@
+// Archives what the services of a failed handover have written, before the rollback removes that data.
+import { asFault, Fault } from '../../core/fault.ts';
+import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
+import { backup } from '../backup/backup.ts';
+import { deleteQuiesceRecords, getActiveMove } from '../backup/quiesce.ts';
+import { stopForGood } from './replaced-copies.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+
+/** A stack that never became ready may still have acknowledged writes. It is idempotent. */
+export async function rescueWrites(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  if (record.rescue !== 'due') return;
+  try {
+    const containers = await stopForGood(ctx, plan.target, signal);
+    if (containers.every(({ state }) => state === 'created')) return journal.save({ rescue: null });
+    const move = getActiveMove(ctx, plan.target) ?? record.id;
+    const trigger = `restore ${record.id}`;
+    const { archive } = await backup(ctx, plan.target, { signal, purpose: 'safety', trigger, isNested: true, move });
+    deleteQuiesceRecords(ctx, plan.target);
+    ctx.deps.state.archive.pins.put(archive, formatArchivePin({ kind: 'safety', restore: record.id }));
+    journal.report(`data of ${plan.target}`, `archived as ${archive} before the rollback`, { rescue: { archive } });
+  } catch (error) {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    const message = `cannot roll back before the data of ${plan.target} is archived: ${ctx.deps.redact(fault.message)}`;
+    journal.report('going back', message);
+    throw new Fault(fault.code, message, { cause: error });
+  }
+}

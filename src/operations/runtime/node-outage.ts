@@ -1,0 +1,56 @@
+// Tells whether a node answers, so that work on it can wait instead of failing.
+import { asFault, Fault } from '../../core/fault.ts';
+import type { OperationContext } from '../context.ts';
+
+const PROBE_TIMEOUT_MS = 15_000;
+/** How long a caller waits for a node whose last probe failed. That probe continues, and the next caller gets its result. */
+const RECHECK_WAIT_MS = 500;
+
+const lastOutages = new WeakMap<OperationContext, Fault>();
+
+/** Returns ENGINE_UNREACHABLE if the node of the context does not answer, or has another engine. */
+export async function probeNode(ctx: OperationContext, timeoutMs = PROBE_TIMEOUT_MS): Promise<Fault | null> {
+  try {
+    await ctx.deps.engine.info(AbortSignal.timeout(timeoutMs));
+    lastOutages.delete(ctx);
+    return null;
+  } catch (error) {
+    const { name } = ctx.node;
+    const message = `waiting for node ${name}: ${asFault(error, 'ENGINE_UNREACHABLE').message}`;
+    const outage = new Fault('ENGINE_UNREACHABLE', message, { data: { node: name }, cause: error });
+    // The first message stays for the whole outage, so that a changing cause does not repeat its event.
+    if (!lastOutages.has(ctx)) lastOutages.set(ctx, outage);
+    return lastOutages.get(ctx) ?? outage;
+  }
+}
+
+/** Probes the nodes of the stacks. A node that is known to be down delays the caller only briefly. */
+export async function findNodeOutage(ctx: OperationContext, stacks: readonly string[]): Promise<Fault | null> {
+  const outages = await Promise.all(
+    [...new Set(stacks.map((stack) => ctx.forStack(stack)))].map(async (node) => {
+      const known = lastOutages.get(node);
+      if (known === undefined) return probeNode(node);
+      const waited = Promise.withResolvers<Fault>();
+      const timer = setTimeout(() => waited.resolve(known), RECHECK_WAIT_MS);
+      return Promise.race([probeNode(node), waited.promise]).finally(() => clearTimeout(timer));
+    }),
+  );
+  return outages.find((outage) => outage !== null) ?? null;
+}
+
+/** These faults end an attempt, not the operation. */
+const INTERRUPTIONS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
+
+/**
+ * Returns the fault to report if the work was interrupted and must be resumed, or null if it has failed. A lost
+ * connection also surfaces as a failed Compose command, hook or transfer, so the nodes are probed.
+ */
+export async function findInterruption(
+  ctx: OperationContext,
+  stacks: readonly string[],
+  fault: Fault,
+  signal: AbortSignal,
+): Promise<Fault | null> {
+  if (signal.aborted || INTERRUPTIONS.has(fault.code)) return fault;
+  return findNodeOutage(ctx, stacks);
+}
