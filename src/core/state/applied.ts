@@ -85,4 +85,6 @@ export interface Hold {
    * - `moved`: keeps a stack from starting under its old name during or after a move.
    */
   readonly because?: 'restored' | 'unrestored' | 'moved';
+  /** The stack on another node that has taken this one's place. Nothing may start this one, and it is stopped if it runs. */
+  readonly replacedBy?: string;
 }

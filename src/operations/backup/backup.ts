@@ -66,7 +66,9 @@ export const createBackupAction =
 export async function backup(parent: OperationContext, stack: string, options: BackupOptions): Promise<BackupResult> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
-  const applied = deps.store.applied(stack);
+  // A failed move archives its target, whose first deploy has not succeeded.
+  const isRescue = options.isNested === true && options.move !== undefined;
+  const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
   return withLeases(deps, options.isNested ? [] : [stack], { signal: options.signal, exclusive: true }, (signal) => {
     const move = getActiveMove(ctx, stack);
@@ -109,7 +111,7 @@ async function runBackup(ctx: OperationContext, applied: Applied, options: Backu
     const work = (isCold = options.move !== undefined) =>
       writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
     const result = options.isNested
-      ? await work(!(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
+      ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
       : await withHooks(
           ctx,
           { ...subject, runningRevision: 'this' },

@@ -5,7 +5,7 @@ import { listOperationStacks, listRestoreTargets } from './request-operation.ts'
 
 /** A clone, or a restore under another name, leaves its source as it is. */
 export const listChangedStacks = (work: RequestOperation): readonly string[] =>
-  work.operation === 'purge' || work.operation === 'move' ? listOperationStacks(work) : listRestoreTargets(work);
+  work.operation === 'clone' || work.operation === 'restore' ? listRestoreTargets(work) : listOperationStacks(work);
 
 /** Returns the request's ID. This also covers the times between its steps and after a crash, when it holds no lease. */
 export function findClaimingRequest({ state, trust }: Dependencies, stack: string): string | null {

@@ -1,6 +1,7 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
+import { findOperationOutage } from './request-nodes.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
+import { type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
 import { listAffectedStacks, listRequestTargets } from '../../core/spec/kinds/request.ts';
@@ -130,6 +131,8 @@ export async function claimAndExecute(
     }
     // The request stays claimed, and resumes when the stack's lease is released.
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
+    // The outage of one node must not keep the requests for the others from running.
+    if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE' && ctx.nodeNames.length > 1) return null;
     try {
       publishEvent(deps, {
         stack: getRequestStack(evaluated.evaluation),
@@ -200,6 +203,12 @@ async function executeClaimed(
     // for a purge that could not store its progress, because a purge checks which volumes still exist.
     const shouldRetry =
       TRANSIENT_FAULTS.has(fault.code) || (work.operation === 'purge' && fault.code === 'FILES_FAILED');
+    // A lost connection also surfaces as a failed command or transfer.
+    const outage = signal.aborted ? null : await host.runUnlocked(() => findOperationOutage(ctx, id, work));
+    if (outage) {
+      recordWaiting(ctx, trust, current, log, redact(outage.message));
+      throw outage;
+    }
     if (shouldRetry || signal.aborted) throw fault;
     // Hold the stacks before the request ends, so that there is no moment at which they could deploy empty.
     holdUnrestoredStacks(deps, id, listRestoreTargets(work));
@@ -279,10 +288,18 @@ export async function resumeClaimedRequests(
       (restore) => targets.includes(restore.plan.target) && isRestoreRunning(deps, restore.id),
     );
     if (isRestoring || targets.some(isBusy)) continue;
+    const outage = await host.runUnlocked(() => findOperationOutage(ctx, snapshot.id, work));
+    if (host.getTip() !== trust.tip) break;
+    if (outage) {
+      recordWaiting(ctx, trust, snapshot, log, redact(outage.message));
+      continue;
+    }
+    const resumed = snapshot.reason === WAITING_REASON ? { ...snapshot, reason: snapshot.state, detail: '' } : snapshot;
+    if (resumed !== snapshot) trust.ledger.putSnapshot(resumed);
     try {
       await withLeases(deps, listOperationLeases(work), { signal, outermost: true }, async (signal) => {
         isStale = true;
-        done.push(await executeClaimed(ctx, trust, snapshot.id, work, snapshot, { signal, log, host }));
+        done.push(await executeClaimed(ctx, trust, snapshot.id, work, resumed, { signal, log, host }));
       });
     } catch (error) {
       if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;

@@ -20,7 +20,6 @@ export async function listRequestDiscards(
 ): Promise<readonly Discard[]> {
   const { deps } = ctx;
   if (request.kind === 'Purge') {
-    const { deps, observer } = ctx.forStack(request.stack);
     const selection = await resolvePurgeVolumes(ctx, request);
     if (selection.kind === 'wait') throw new Fault('NOT_FOUND', selection.why);
     const volumes = [...selection.names].sort().map((name) => ({ kind: 'volume' as const, name }));
@@ -29,7 +28,7 @@ export async function listRequestDiscards(
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
   const { archives } = requireArchiveTools(ctx.deps);
   const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
-    const { deps } = ctx.forStack(target);
+    const { deps } = ctx;
     const { manifest } = await readArchive(archives, archive);
     return measureDiscards(
       ctx,

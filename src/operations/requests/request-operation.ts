@@ -1,4 +1,6 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
+import { planTransfer } from '../restore/plan-transfer.ts';
+import { findRequestOutage } from './request-nodes.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
@@ -6,8 +8,8 @@ import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { runClone } from '../restore/clone/clone.ts';
-import { computeCloneDigest, planClone } from '../restore/clone/plan-clone.ts';
-import { computeRestoreDigest, planRestore } from '../restore/plan/plan-restore.ts';
+import { computeCloneDigest, findNameConflict, planClone } from '../restore/clone/plan-clone.ts';
+import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
@@ -25,13 +27,21 @@ export async function planRequestOperation(
   signal: AbortSignal,
 ): Promise<RequestPlanResult> {
   try {
+    const outage = await findRequestOutage(ctx, request);
+    if (outage) throw outage;
     switch (request.kind) {
       case 'Purge': {
         const planned = await planPurge(ctx, request, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'purge', plan: planned.plan } };
       }
       case 'Restore': {
-        const planned = await planRestore(ctx, { ...request, target: getRequestTarget(request) }, signal);
+        const target = getRequestTarget(request);
+        // Only a request that names the other stack may replace its data.
+        const isImplicit = request.target === undefined && target !== request.stack;
+        const owner = isImplicit ? await findNameConflict(ctx, target) : null;
+        if (owner !== null)
+          return { kind: 'wait', why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}` };
+        const planned = await planTransfer(ctx, { ...request, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }
       case 'Recover': {
@@ -112,7 +122,9 @@ export function listRestoreTargets(work: RequestOperation): readonly string[] {
 
 /** Lists the operation's source and target stacks. */
 export const listOperationStacks = (work: RequestOperation): readonly string[] =>
-  work.operation === 'recover' ? listRestoreTargets(work) : [work.plan.stack, ...listRestoreTargets(work)];
+  work.operation === 'recover'
+    ? listRecoverSteps(work.plan).flatMap(({ stack, target, replaces }) => (replaces ? [stack, target] : target))
+    : [work.plan.stack, ...listRestoreTargets(work)];
 
 /** Lists the archives that the operation needs until it finishes. */
 export function listOperationArchives(work: RequestOperation): readonly string[] {

@@ -36,6 +36,20 @@ export interface CloneRecord {
   readonly switchedAtMs?: number;
   /** Why the move failed. Once this is set, a resumed move only restarts the source. */
   readonly failed?: { readonly code: string; readonly message: string };
+  /** All holds of the source before a move to another node. They follow the stack. */
+  readonly holds?: readonly Hold[];
+  /** The restart policies that the move turned off, by container ID. */
+  readonly restartPolicies?: Readonly<Record<string, string>>;
+  /** When the source could no longer start by itself. The archive is final, and the target may start, from then on. */
+  readonly fencedAtMs?: number;
+  /** Set once the target has the source's holds, schedules and secrets. */
+  readonly hasFollowed?: boolean;
+  /** After a failure, the restore that gives the source the data that the target wrote. */
+  readonly returnRestore?: RestorePlan;
+  /** What became of that data, for display. Null if the target wrote nothing. */
+  readonly returned?: string | null;
+  /** Set once a failed move has restarted its source. */
+  readonly isUndone?: boolean;
   /** The state of a move's source stack, for display. */
   readonly source?: { readonly stack: string; readonly state: string };
 }

@@ -10,6 +10,8 @@ export interface RecoverStep {
   /** The targets of its providers. */
   readonly needs: readonly string[];
   readonly restore: RestorePlan;
+  /** Set if the target takes the place of `stack`, which is on another node. */
+  readonly replaces?: true;
 }
 
 /** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
@@ -40,6 +42,8 @@ export interface RecoverRecord {
   readonly startedAtMs: number;
   readonly endedAtMs: number;
   readonly holdsBefore: Readonly<Record<string, Hold | null>>;
+  /** The holds that each replaced stack had, until its replacement has ended. */
+  readonly replacedHolds?: Readonly<Record<string, readonly Hold[]>>;
   /** The outcome for each target stack. */
   readonly outcomes: Readonly<Record<string, RecoverOutcome>>;
 }

@@ -41,6 +41,10 @@ export interface RestoreRecord {
   readonly transfer?: TransferProgress | null;
   /** Absent before the switch, and if an earlier version switched the stack to the staged names. */
   readonly switch?: DataSwitch;
+  /** The target takes over from a stopped stack. An outage does not roll it back, and a failure keeps what it wrote. */
+  readonly isHandover?: true;
+  /** `due` until the data of a failed handover is archived. Null if no service had started. */
+  readonly rescue?: 'due' | { readonly archive: string } | null;
   readonly fault: { readonly code: string; readonly message: string } | null;
   /** The status of each step and resource, for display. The keys appear in JSON output and must not change. */
   readonly items: Readonly<Record<string, string>>;

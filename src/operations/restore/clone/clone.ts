@@ -1,4 +1,4 @@
-// Runs a clone or move: restores a stack under a new name, from the requested archive or from a fresh backup.
+// Runs a clone or move: restores a stack under a new name or on another node, from the requested archive or from a fresh backup.
 
 import { Fault } from '../../../core/fault.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
@@ -6,18 +6,22 @@ import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { getActiveMove } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { planRestore } from '../plan/plan-restore.ts';
+import { planTransfer } from '../plan-transfer.ts';
+import { moveToNode } from './move-to-node.ts';
+import { copyImages } from '../../images/copy-images.ts';
+import { readAppliedImages } from '../../../core/images/pins.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { moveStack } from './move.ts';
-import { findNameConflict } from './plan-clone.ts';
+import { findNameConflict, isMoveToNode, toRestoreRequest } from './plan-clone.ts';
 
 /**
  * Runs the plan and returns a summary. A second call with the same `id` resumes it. If the target does not become
  * ready, it is removed, the source returns to its previous state, and the error is thrown.
  */
 export async function runClone(ctx: OperationContext, plan: ClonePlan, options: CloneOptions): Promise<string> {
+  const isHandover = isMoveToNode(plan);
   const { state, clock } = ctx.deps;
   const { id } = options;
   const { stack, target, operation } = plan;
@@ -52,9 +56,16 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
     const restoreTarget = async (): Promise<void> => {
       // The clone record protects the archive from retention until the restore pins it.
       if (record.restore === null)
-        save({ restore: await planTargetRestore(ctx, plan, record.archive ?? '', options.signal) });
+        save({ restore: await planTargetRestore(ctx, plan, record, options.signal) });
       if (record.restore === null) throw new Error('the clone has no restore plan');
-      await runOrResumeRestore(ctx, record.restore, { ...options, id: `${id}-${target}` });
+      await runOrResumeRestore(ctx, record.restore, { ...options, id: `${id}-${target}`, isHandover });
+    };
+    const copySourceImages = async (): Promise<void> => {
+      const applied = ctx.deps.store.applied(stack);
+      if (!applied || plan.archive !== null || plan.overrides.images === 'current') return;
+      const source = ctx.forStack(stack);
+      const pins = readAppliedImages(applied, await source.observer.observe('known'));
+      await copyImages(source, ctx.forStack(target), Object.values(pins), options.signal);
     };
     await withTransferHooks(
       ctx,
@@ -63,12 +74,13 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
       { ...options, startedAtMs, completedPhases },
       async () => {
         if (operation === 'move')
-          await moveStack(ctx, plan, {
+          await (isHandover ? moveToNode : moveStack)(ctx.forStack(stack), plan, {
             ...options,
             record: () => record,
             save,
             ensureArchive,
             restoreTarget,
+            copyImages: copySourceImages,
           });
         else {
           await ensureArchive();
@@ -79,6 +91,7 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
     save({ endedAtMs: clock.nowMs() });
   }
   const from = `from archive ${(record.archive ?? '').slice(0, 12)}`;
+  if (isHandover) return `moved ${stack} to ${target} ${from}; ${stack} is ${record.source?.state}`;
   return operation === 'move'
     ? `moved ${stack} to ${target} ${from}; its old volumes are orphaned`
     : `${target} is a clone of ${stack} ${from}`;
@@ -99,13 +112,14 @@ async function findBackupSince({ archives }: Dependencies, stack: string, sinceM
 
 async function planTargetRestore(
   ctx: OperationContext,
-  { stack, target, secrets, overrides }: ClonePlan,
-  archive: string,
+  plan: ClonePlan,
+  { archive, holdBefore }: CloneRecord,
   signal: AbortSignal,
 ): Promise<RestorePlan> {
+  const { target } = plan;
   const owner = await findNameConflict(ctx, target);
   if (owner !== null) throw new Fault('PLAN_STALE', `the name ${target} is now used by ${owner}`);
-  const result = await planRestore(ctx, { ...overrides, stack, target, archive, secrets }, signal);
+  const result = await planTransfer(ctx, toRestoreRequest(ctx, plan, archive ?? '', Boolean(holdBefore)), signal);
   if (result.kind === 'wait') throw new Fault('PLAN_STALE', `cannot create ${target}: ${result.why}`);
   return result.plan;
 }

@@ -8,6 +8,9 @@ import { isRestoredHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { listReplacements, markReplaced } from '../replaced-copies.ts';
 
+// biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
+export const FOLLOW_GIT = { then: 'follow-git' } as const;
+
 /** It is idempotent. */
 export async function followStack(
   ctx: OperationContext,

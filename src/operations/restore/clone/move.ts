@@ -26,14 +26,16 @@ import { isTransientRestoreError } from '../run-or-resume.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { formatGitRemove } from './plan-clone.ts';
 
-interface MoveContext extends CloneOptions {
+export interface MoveContext extends CloneOptions {
   readonly record: () => CloneRecord;
   readonly save: (change: Partial<CloneRecord>) => void;
   readonly ensureArchive: (move: string) => Promise<void>;
   readonly restoreTarget: () => Promise<void>;
+  /** Gives the target's node the source's images. Doing so before the source stops shortens the downtime. */
+  readonly copyImages: () => Promise<void>;
 }
 
-const getCurrentHold = ({ store }: Dependencies, stack: string): Hold | null =>
+export const getCurrentHold = ({ store }: Dependencies, stack: string): Hold | null =>
   store.holds(stack).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
 export async function moveStack(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
@@ -57,7 +59,7 @@ export async function moveStack(ctx: OperationContext, plan: ClonePlan, move: Mo
   await retireSource(ctx, plan, move);
 }
 
-async function backUpSource(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
+export async function backUpSource(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
   const { failed, backupAtMs } = move.record();
   if (failed !== undefined) return;
   if (plan.archive === null && backupAtMs !== null && (await isBackupStale(ctx, plan)))
@@ -100,13 +102,13 @@ async function failMove(ctx: OperationContext, plan: ClonePlan, move: MoveContex
 }
 
 /** The maximum number of backups of a source whose containers keep restarting. */
-const MAX_BACKUP_ATTEMPTS = 3;
+export const MAX_BACKUP_ATTEMPTS = 3;
 
 /**
  * Returns true if the source may have written data since its backup. Returns false once the target's restore has
  * started, because it is too late to include that data.
  */
-async function isBackupStale(ctx: OperationContext, { stack, target }: ClonePlan): Promise<boolean> {
+export async function isBackupStale(ctx: OperationContext, { stack, target }: ClonePlan): Promise<boolean> {
   const { store } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied || store.applied(target)) return false;
@@ -115,7 +117,7 @@ async function isBackupStale(ctx: OperationContext, { stack, target }: ClonePlan
 }
 
 /** Stops every service, including any that was started after the backup. */
-async function stopSource(ctx: OperationContext, stack: string, move: string, signal: AbortSignal): Promise<void> {
+export async function stopSource(ctx: OperationContext, stack: string, move: string, signal: AbortSignal): Promise<void> {
   const applied = ctx.deps.store.applied(stack);
   if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
   await quiesceStack(ctx, stack, applied.project, planFullStop(applied.desired), signal, move);
@@ -124,7 +126,7 @@ async function stopSource(ctx: OperationContext, stack: string, move: string, si
 /**
  * Restarts the source of a failed move. Containers that fail to start stay recorded as quiesced and are retried later.
  */
-async function restartSource(ctx: OperationContext, { stack, archive }: ClonePlan, move: MoveContext): Promise<void> {
+export async function restartSource(ctx: OperationContext, { stack, archive }: ClonePlan, move: MoveContext): Promise<void> {
   const { deps } = ctx;
   const { id, record, save, note = () => {} } = move;
   const { signal } = new AbortController();
@@ -198,7 +200,7 @@ async function readFleet(ctx: OperationContext): Promise<LoadedFleet | null> {
 }
 
 /** Retries without hooks if they fail, because they may need the services that the move has stopped. */
-async function uninstallSource(
+export async function uninstallSource(
   ctx: OperationContext,
   applied: Applied,
   trigger: string,

@@ -1,12 +1,16 @@
 // Plans a clone or move and checks for conflicts with the source stack.
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import { findTakenVolume } from '../free-target.ts';
+import { planTransfer } from '../plan-transfer.ts';
+import { describeReplacement, FOLLOW_GIT } from './follow-stack.ts';
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
-import type { Clone } from '../../../core/spec/kinds/request.ts';
+import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
-import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
@@ -17,7 +21,7 @@ import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
-import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
+import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { findSharedDataConflict } from '../plan/shared-data.ts';
 
 export type CloneRequest = Pick<
@@ -33,6 +37,26 @@ export type ClonePlanResult =
 export const computeCloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
   sha256(canonicalJson({ ...content, restore: restorePlan && computeRestoreDigest(restorePlan) }));
 
+export const isMoveToNode = ({ operation, stack, target }: Pick<ClonePlan, 'operation' | 'stack' | 'target'>): boolean =>
+  operation === 'move' && getNodeName(stack) !== getNodeName(target);
+
+/** A stack that followed git on its old node does so on the new one, unless the request made it differ from git. */
+export function toRestoreRequest(
+  { deps: { state } }: OperationContext,
+  plan: Omit<ClonePlan, 'live' | 'restore' | 'lines'>,
+  archive: string,
+  wasHeld = false,
+): RestoreRequest {
+  const { stack, target, secrets, overrides } = plan;
+  const followsGit =
+    isMoveToNode(plan) &&
+    plan.archive === null &&
+    Object.keys(overrides).every((key) => key === 'images') &&
+    state.stack.rollbacks.get(stack) === null &&
+    !wasHeld;
+  return { ...overrides, stack, target, archive, secrets, ...(followsGit && FOLLOW_GIT) };
+}
+
 /** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */
 export async function planClone(
   ctx: OperationContext,
@@ -41,30 +65,36 @@ export async function planClone(
 ): Promise<ClonePlanResult> {
   const { deps } = ctx;
   const { store, state } = deps;
-  const { payloads } = requireArchiveTools(deps);
+  requireArchiveTools(deps);
   const wait = (why: string): ClonePlanResult => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
-  const { stack, target, archive = null, vars, integrate, skipIntegration } = request;
-  if (request.node !== undefined && request.node !== 'local')
-    return wait(`this version does not support a ${operation} to node ${request.node}`);
-  if (target === undefined || target === stack)
-    return wait(`cannot ${operation} ${stack} without a new name: set \`target\``);
+  const target = getRequestTarget(request);
+  const { stack, archive = null, vars, integrate, skipIntegration } = request;
+  const isSameNode = getNodeName(stack) === getNodeName(target);
+  if (target === stack) return wait(`cannot ${operation} ${stack} without a new name or node: set \`target\` or \`node\``);
   const owner = await findNameConflict(ctx, target);
   if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
   const applied = store.applied(stack);
   if (!applied && (archive === null || operation === 'move'))
-    return wait(`stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}`);
+    return wait(
+      `stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}${describeNamesakes(ctx, stack)}`,
+    );
+  if (applied && !isSameNode && archive === null) {
+    const why = await findArrivalObstacle(ctx, applied, target, request);
+    if (why !== null) return wait(why);
+  }
   if (operation === 'move') {
     const consumer = await findConsumer(ctx, stack);
     if (consumer !== null)
       return wait(`stack ${consumer} integrates ${stack}: remove that integration before the move`);
-    for (const container of await observeProjectContainers(ctx, stack)) {
+    for (const container of await observeProjectContainers(ctx.forStack(stack), getProjectName(stack))) {
       const [path] = listAnonymousMounts(container);
       if (path)
         return wait(
           `${describeAnonymousVolume(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
         );
     }
+    const { payloads } = requireArchiveTools(ctx.forStack(stack).deps);
     for (const { name, external } of applied?.desired.volumes ?? []) {
       const volume = external ? null : await payloads.inspectVolume(name, signal);
       if (volume && isStoredOutsideDocker(volume) && !isTmpfsVolume(volume))
@@ -99,7 +129,7 @@ export async function planClone(
     // The source and target of a move never run at the same time, so the target can reuse the source's ports.
     const stopped = operation === 'move' && applied ? [applied] : [];
     const restoreRequest = { ...overrides, stack, target, archive, secrets };
-    const result = await planRestore(ctx, restoreRequest, signal, undefined, stopped);
+    const result = await planTransfer(ctx, restoreRequest, signal, { stopped: isSameNode ? stopped : [] });
     if (result.kind === 'wait') return result;
     restorePlan = result.plan;
   } else {
@@ -109,7 +139,7 @@ export async function planClone(
       ports,
       (service) => applied?.desired.services.find(({ name }) => name === service)?.ports.length === 1,
     );
-    const running = operation === 'move' ? null : applied;
+    const running = operation === 'move' || !isSameNode ? null : applied;
     const port = running?.desired.services
       .filter(({ name, replicas }) => replicas > 0 && !Object.hasOwn(ports ?? {}, name))
       .flatMap((service) =>
@@ -122,14 +152,14 @@ export async function planClone(
     // Overridden variables may change the mounts. The restore planner checks that case once the archive exists.
     if (running && !vars) {
       const shared = await findSharedDataConflict(
-        ctx,
+        ctx.forStack(stack),
         stack,
-        (await loadDeployedSubject(ctx, running, signal)).resolved,
+        (await loadDeployedSubject(ctx.forStack(stack), running, signal)).resolved,
         signal,
       );
       if (shared !== null) return wait(shared);
     }
-    const fixed = applied ? await findFixedContainerName(ctx, applied) : null;
+    const fixed = applied && isSameNode ? await findFixedContainerName(ctx, applied) : null;
     if (fixed !== null)
       return wait(
         `service ${fixed.name} has the fixed container_name ${fixed.containerName}, which ${stack} still uses ${operation === 'move' ? `until ${target} is ready` : 'while the clone runs'}: remove it from ${stack} first`,
@@ -146,8 +176,51 @@ export async function planClone(
     restore: restorePlan,
     lines: [],
   };
+  if (isMoveToNode(plan)) {
+    const git = (await describeReplacement(ctx, stack, target)).replace(/^; /, '');
+    return { kind: 'plan', plan: { ...plan, lines: [...describeClonePlan(plan, undefined), ...(git ? [git] : [])] } };
+  }
   const declared = operation === 'move' ? (await readCurrentFleet(ctx))?.fleet.stacks.get(stack) : undefined;
   return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared) } };
+}
+
+/** A bare name in a request file is the stack on `local`, which its author may not expect. */
+function describeNamesakes({ deps }: OperationContext, stack: string): string {
+  const others = deps.store.allApplied().filter(({ project }) => project === getProjectName(stack));
+  return others.length === 0 ? '' : `; to mean ${others.map((other) => other.stack).join(' or ')}, name it so in a new request`;
+}
+
+/** Finds now what the restore planner would find only after the source has stopped. */
+async function findArrivalObstacle(
+  ctx: OperationContext,
+  { stack, project, desired, revision }: Applied,
+  target: string,
+  { ports = {}, vars, integrate = {}, skipIntegration = [] }: CloneRequest,
+): Promise<string | null> {
+  const node = getNodeName(target);
+  const ownNames = desired.volumes.flatMap(({ name, key, external }) => (external || name === `${project}_${key}` ? [] : name));
+  const volume = await findTakenVolume(ctx, target, ownNames);
+  if (volume !== null) return volume;
+  for (const [plug, provider] of Object.entries((await loadStackAtRevision(ctx, revision, stack)).stack.integrate))
+    if (integrate[plug] === undefined && !skipIntegration.includes(plug))
+      return `${stack} integrates ${provider}, which does not move to node ${node}: create a new request with --integrate ${plug}=A-STACK-THERE or --skip-integration ${plug}`;
+  // Variables may change the ports and names.
+  if (vars) return null;
+  const { containers } = (await ctx.forStack(target).observer.observe('known')).observed;
+  for (const service of desired.services.filter(({ replicas }) => replicas > 0))
+    for (const container of containers) {
+      if (container.name === service.containerName) return `container ${container.name} already exists on node ${node}`;
+      const taken = service.ports.find((port) =>
+        container.ports.some(
+          (other) =>
+            port.published > 0 && other.published === port.published && other.protocol === port.protocol &&
+            (other.hostIp === port.hostIp || [other.hostIp, port.hostIp].some((address) => address === '' || address === '0.0.0.0')),
+        ),
+      );
+      if (taken && !Object.hasOwn(ports, service.name))
+        return `port ${taken.published} of service ${service.name} is published by container ${container.name} on node ${node}: free it, or create a new request with --port ${service.name}=PORT`;
+    }
+  return null;
 }
 
 /** `declared` is the source stack of a move, if git declares it. */
@@ -162,7 +235,9 @@ function describeClonePlan(
           archive === null
             ? `${stack} is stopped and all its volumes are archived, except the paths in \`backup.exclude\`; it stays stopped while ${target} is created from that archive`
             : `${stack} is stopped and ${target} is created from the requested archive; newer data remains only in the volumes of ${stack}`,
-          `if ${target} does not become ready, ${stack} is restarted unchanged`,
+          getNodeName(stack) === getNodeName(target)
+            ? `if ${target} does not become ready, ${stack} is restarted unchanged`
+            : `if ${target} does not become ready, it is removed and ${stack} is restarted; what ${target} wrote is kept`,
         ]
       : archive === null
         ? [`${stack} is backed up first, and ${target} is created from that archive; ${stack} stays deployed`]
@@ -219,10 +294,11 @@ export async function findNameConflict(ctx: OperationContext, target: string): P
   const { store } = ctx.deps;
   if (store.applied(target)) return 'a deployed stack';
   if (store.attempt(target)) return 'an unfinished deploy';
-  const { observed } = await ctx.observer.observe('known');
-  const container = observed.containers.find((container) => container.project === target);
+  const { observed } = await ctx.forStack(target).observer.observe('known');
+  const project = getProjectName(target);
+  const container = observed.containers.find((container) => container.project === project);
   if (container) return `container ${container.name}`;
-  const volume = observed.volumes.find((candidate) => candidate.project === target);
+  const volume = observed.volumes.find((candidate) => candidate.project === project);
   return volume ? `volume ${volume.name}` : null;
 }
 

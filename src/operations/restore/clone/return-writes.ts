@@ -8,6 +8,7 @@ import type { OperationContext } from '../../context.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
 import { planRestore } from '../plan/plan-restore.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
+import { FOLLOW_GIT } from './follow-stack.ts';
 import type { MoveContext } from './move.ts';
 
 /** Describes the data that the source runs on afterwards. Returns null if the target has changed nothing. */
@@ -41,9 +42,6 @@ export async function returnWrites(ctx: OperationContext, plan: ClonePlan, move:
     return `${kept} (${deps.redact(fault.message)})`;
   }
 }
-
-// biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
-export const FOLLOW_GIT = { then: 'follow-git' } as const;
 
 /**
  * Stores an archive with the source's declaration and the target's data, because the request's overrides may be what

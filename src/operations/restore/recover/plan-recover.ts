@@ -1,9 +1,12 @@
 // Plans every restore of a group recovery up front, each as if its providers had already been recovered.
+import { getNodeName } from '../../../core/state/stack-id.ts';
+import { findNameConflict } from '../clone/plan-clone.ts';
+import { planTransfer } from '../plan-transfer.ts';
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
 import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
-import type { Recover } from '../../../core/spec/kinds/request.ts';
+import { getRecoverTarget, listReplacedStacks, type Recover } from '../../../core/spec/kinds/request.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -15,12 +18,12 @@ import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { checkRestoreSpace } from '../plan/free-space.ts';
-import { computeRestoreDigest, planRestore } from '../plan/plan-restore.ts';
+import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 
 export type RecoverRequest = Pick<
   Recover,
-  'stacks' | 'archive' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
+  'stacks' | 'archive' | 'node' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
 >;
 
 export type RecoverPlanResult =
@@ -66,18 +69,21 @@ export async function planRecover(
     members,
     edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
     stacks: request.stacks,
-    ...(request.rename ? { rename: request.rename } : {}),
+    rename: { ...request.rename, ...Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)])) },
     ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
   });
-  await checkRestoreSpace(
-    ctx,
-    [...parsedByStack].map(([stack, { manifest }]) => ({
-      manifest,
-      target: request.rename?.[stack] ?? stack,
-      safety: request.safety !== 'none',
-    })),
-    signal,
-  );
+  const replaced = listReplacedStacks(request);
+  for (const target of replaced.map((stack) => getRecoverTarget(request, stack))) {
+    const owner = await findNameConflict(ctx, target);
+    if (owner !== null) return { kind: 'wait', why: `the name ${target} is already used by ${owner}` };
+  }
+  const restores = [...parsedByStack].map(([stack, { manifest }]) => ({
+    manifest,
+    target: getRecoverTarget(request, stack),
+    safety: request.safety !== 'none',
+  }));
+  for (const [node, onNode] of Map.groupBy(restores, ({ target }) => getNodeName(target)))
+    await checkRestoreSpace(ctx.forNode(node), onNode, signal);
 
   const source = new ArchiveSource(deps, archives.store);
   const plannedProviders = new Map<string, string>();
@@ -98,7 +104,7 @@ export async function planRecover(
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
       const plan = embedProviderFiles(planned.plan, providerFiles);
-      steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan });
+      steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan, ...(replaced.includes(node.stack) && { replaces: true as const }) });
       for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
       plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
       const manifest = parsedByStack.get(node.stack)?.manifest;
@@ -117,13 +123,16 @@ export async function planRecover(
   }
   // Each plan was already checked against the running containers. Now check the plans against each other.
   const plannedStacks = plannedMembers.map(({ target, desired }) => ({ name: target, resolved: { desired } }));
-  const [conflict] = findClaimConflicts(plannedStacks, indexObserved(EMPTY_ENGINE)).values();
-  if (conflict) throw conflict;
+  for (const onNode of Map.groupBy(plannedStacks, ({ name }) => getNodeName(name)).values()) {
+    const [conflict] = findClaimConflicts(onNode, indexObserved(EMPTY_ENGINE)).values();
+    if (conflict) throw conflict;
+  }
   const scheduled = scheduleRecovery(plannedMembers);
   const plan = { archive: request.archive, layers, schedule: scheduled.flat(), lines: [] };
   const steps = listRecoverSteps(plan);
   const lines = [
     `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
+    ...replaced.map((stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept`),
     ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
   ];
   return { kind: 'plan', plan: { ...plan, lines } };
@@ -162,7 +171,7 @@ const planMember = (
     ...(safety ? { safety } : {}),
     ...(then ? { then } : {}),
   };
-  return planRestore(ctx, request, signal, plannedProviders);
+  return planTransfer(ctx, request, signal, { plannedProviders, isSourceDead: true });
 };
 
 /** Embeds the providers' files in the consumer's commit, so that a provider can later move to another revision. */

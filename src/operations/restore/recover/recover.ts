@@ -1,4 +1,8 @@
 // Restores the stacks of a group archive, dependencies first. A failed stack blocks only the stacks that depend on it.
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
+import { findNodeOutage } from '../../runtime/node-outage.ts';
+import { beginReplacements, endReplacement } from './replace-source.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
@@ -40,6 +44,8 @@ export async function recover(
 
   if (record.endedAtMs === 0) {
     for (const { target } of steps) holdTarget(ctx.deps, id, target);
+    const replacing = steps.filter(({ stack }) => record.replacedHolds?.[stack] !== undefined);
+    await beginReplacements(ctx, id, replacing, signal);
     for (const step of steps) {
       const { target } = step;
       if (getOutcome(target).state !== 'waits') continue;
@@ -66,6 +72,7 @@ export async function recover(
             runOrResumeRestore(ctx, step.restore, {
               ...options,
               id: toRestoreId(id, target),
+              isHandover: step.replaces === true,
               note: (line) => options.note?.(`${target}: ${line}`),
             }),
         );
@@ -74,10 +81,17 @@ export async function recover(
         const fault = asFault(error, 'RESTORE_FAILED');
         // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
         if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
+        const outage = getNodeName(target) === LOCAL_NODE ? null : await findNodeOutage(ctx, [target]);
+        if (outage) throw outage;
         updateOutcome(target, { state: 'failed', message: redact(fault.message) });
       }
     }
     for (const { target } of steps) releaseTarget(ctx.deps, record, target);
+    for (const step of replacing) {
+      const { [step.stack]: holds = [], ...replacedHolds } = record.replacedHolds ?? {};
+      await endReplacement(ctx, step, holds, signal);
+      save({ replacedHolds });
+    }
     save({ endedAtMs: clock.nowMs() });
   }
   const summary = steps
@@ -97,12 +111,14 @@ function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): Recov
   for (const { target, restore: restorePlan } of steps)
     if ((store.applied(target)?.desired.digest ?? null) !== restorePlan.live)
       throw new Fault('PLAN_STALE', `stack ${target} has changed since the plan was created`);
+  const replaced = steps.filter(({ replaces }) => replaces);
   const record: RecoverRecord = {
     id,
     archive: plan.archive,
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),
+    ...(replaced.length > 0 && { replacedHolds: Object.fromEntries(replaced.map(({ stack }) => [stack, store.holds(stack)])) }),
     outcomes: {},
   };
   state.request.recoveries.put(id, record);
