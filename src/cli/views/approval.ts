@@ -1,10 +1,15 @@
 // Formats what a signer reviews: the data at risk, the approval rules, and whether a new statement counts.
 
-import { getRequestTarget, listReplacedStacks, listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { CloneAuthority } from '../../app/clone/authority.ts';
 import type { StatementResult } from '../../app/clone/clone-service.ts';
 import { escapeInvisible } from '../../core/escape-text.ts';
-import { formatInstant, type Request } from '../../core/spec/kinds/request.ts';
+import {
+  formatInstant,
+  getRequestTarget,
+  listReplacedStacks,
+  listRequestTargets,
+  type Request,
+} from '../../core/spec/kinds/request.ts';
 import { describePolicyRule } from '../../core/trust/policy/describe-policy.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { RequestRules } from '../../core/trust/request/request-rules.ts';

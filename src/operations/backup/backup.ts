@@ -111,7 +111,9 @@ async function runBackup(ctx: OperationContext, applied: Applied, options: Backu
     const work = (isCold = options.move !== undefined) =>
       writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
     const result = options.isNested
-      ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))))
+      ? await work(
+          options.move !== undefined || !(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))),
+        )
       : await withHooks(
           ctx,
           { ...subject, runningRevision: 'this' },

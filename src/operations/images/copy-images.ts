@@ -1,7 +1,7 @@
 // Gives another node the exact images that a stack runs, also those that no registry has.
 import { findObservedImage } from '../../core/diff/observed-index.ts';
-import { findPinnedImage } from '../../core/images/pins.ts';
 import { Fault } from '../../core/fault.ts';
+import { findPinnedImage } from '../../core/images/pins.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
 import type { OperationContext } from '../context.ts';
 

@@ -1,5 +1,5 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
-import { findOperationOutage } from './request-nodes.ts';
+
 import { asFault, Fault } from '../../core/fault.ts';
 import { type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
@@ -21,6 +21,7 @@ import { authoriseAtTip, fingerprintDeployed } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
 import type { RequestHost } from './request-host.ts';
+import { findOperationOutage } from './request-nodes.ts';
 import {
   computeOperationDigest,
   describeOperationChanges,

@@ -1,6 +1,5 @@
 // Plans and executes each kind of request through one interface. The caller is responsible for authorisation.
-import { planTransfer } from '../restore/plan-transfer.ts';
-import { findRequestOutage } from './request-nodes.ts';
+
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
@@ -10,10 +9,12 @@ import type { OperationContext } from '../context.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { computeCloneDigest, findNameConflict, planClone } from '../restore/clone/plan-clone.ts';
 import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
+import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
+import { findRequestOutage } from './request-nodes.ts';
 
 export type RequestPlanResult =
   | { readonly kind: 'plan'; readonly work: RequestOperation }
@@ -40,7 +41,10 @@ export async function planRequestOperation(
         const isImplicit = request.target === undefined && target !== request.stack;
         const owner = isImplicit ? await findNameConflict(ctx, target) : null;
         if (owner !== null)
-          return { kind: 'wait', why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}` };
+          return {
+            kind: 'wait',
+            why: `the name ${target} is already used by ${owner}; to replace it, create a request with --target ${target}`,
+          };
         const planned = await planTransfer(ctx, { ...request, target }, signal);
         return planned.kind === 'wait' ? planned : { kind: 'plan', work: { operation: 'restore', plan: planned.plan } };
       }

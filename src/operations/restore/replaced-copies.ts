@@ -27,9 +27,13 @@ export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, stri
 export function assertNotReplaced(deps: HoldStore, stack: string): void {
   const replacement = findReplacement(deps, stack);
   if (replacement !== null)
-    throw new Fault('USAGE', `cannot start ${stack}: ${replacement} has taken its place, and both would accept writes`, {
-      data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/moving.md to go back` },
-    });
+    throw new Fault(
+      'USAGE',
+      `cannot start ${stack}: ${replacement} has taken its place, and both would accept writes`,
+      {
+        data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/moving.md to go back` },
+      },
+    );
 }
 
 /** Unlike the hold of a rename, this one outlasts changes in git: the old node still has outdated data. */

@@ -1,7 +1,5 @@
 // Runs a restore: stages the archived data next to the live data, switches over and deploys, or rolls back.
 
-import { findInterruption } from '../runtime/node-outage.ts';
-import { rescueWrites } from './rescue-writes.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { putGeneration } from '../../state/data-generations.ts';
@@ -15,12 +13,14 @@ import type { Dependencies } from '../dependencies.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
+import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { withLeases } from '../with-leases.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
+import { rescueWrites } from './rescue-writes.ts';
 import { RestoreJournal } from './restore-journal.ts';
 import { createRestoreRecord, listProjectVolumes } from './restore-record.ts';
 import { formatRestoreReport, reportRestore } from './restore-report.ts';
@@ -62,7 +62,10 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   const volumes = await listProjectVolumes(ctx, plan.target);
   // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
   await withLeases(ctx.deps, listLeasedStacks(plan), { signal: options.signal, outermost: true }, (signal) => {
-    const record = { ...createRestoreRecord(ctx.deps, id, plan, volumes), ...(options.isHandover && { isHandover: true as const }) };
+    const record = {
+      ...createRestoreRecord(ctx.deps, id, plan, volumes),
+      ...(options.isHandover && { isHandover: true as const }),
+    };
     state.request.restores.put(id, record);
     return runRestore(new RestoreJournal(ctx, record, options.note, options.onTransfer), { ...options, signal });
   });

@@ -76,7 +76,8 @@ const Rule = Type.Object(
     stacks: Type.Array(
       Type.String({
         pattern: '^!?[a-z0-9_*?-]{1,63}(?:@[a-z0-9_*?-]{1,63})?$',
-        description: 'the name of a stack, or a glob of names such as "db-*", on every node; "shop@attic" or "*@prod" selects nodes',
+        description:
+          'the name of a stack, or a glob of names such as "db-*", on every node; "shop@attic" or "*@prod" selects nodes',
       }),
       { minItems: 1, maxItems: 200, description: 'names or globs of stacks' },
     ),

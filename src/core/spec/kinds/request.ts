@@ -143,7 +143,11 @@ export const Clone = Type.Object(
     ...overrides,
     ...commonFields,
   },
-  { ...strict, title: 'Windlass Clone', description: 'Requests a copy of a stack under another name or on another node.' },
+  {
+    ...strict,
+    title: 'Windlass Clone',
+    description: 'Requests a copy of a stack under another name or on another node.',
+  },
 );
 export type Clone = Static<typeof Clone>;
 

@@ -1,7 +1,14 @@
 // Parses and validates a request file, and derives its ID and digest.
 
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../../spec/diagnostic.ts';
-import { getRecoverTarget, getRequestTarget, parseInstant, REQUEST_KINDS, type Request, type RequestKind } from '../../spec/kinds/request.ts';
+import {
+  getRecoverTarget,
+  getRequestTarget,
+  parseInstant,
+  REQUEST_KINDS,
+  type Request,
+  type RequestKind,
+} from '../../spec/kinds/request.ts';
 import { didYouMean, formatNameList } from '../../spec/suggest.ts';
 import { checkText } from '../../spec/validate/check-document.ts';
 import { MAX_TEXT_BYTES, type Path, parseDocument } from '../../spec/yaml.ts';

@@ -1,19 +1,19 @@
 // Runs a clone or move: restores a stack under a new name or on another node, from the requested archive or from a fresh backup.
 
 import { Fault } from '../../../core/fault.ts';
+import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { getActiveMove } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { planTransfer } from '../plan-transfer.ts';
-import { moveToNode } from './move-to-node.ts';
 import { copyImages } from '../../images/copy-images.ts';
-import { readAppliedImages } from '../../../core/images/pins.ts';
+import { planTransfer } from '../plan-transfer.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { moveStack } from './move.ts';
+import { moveToNode } from './move-to-node.ts';
 import { findNameConflict, isMoveToNode, toRestoreRequest } from './plan-clone.ts';
 
 /**
@@ -55,8 +55,7 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
     };
     const restoreTarget = async (): Promise<void> => {
       // The clone record protects the archive from retention until the restore pins it.
-      if (record.restore === null)
-        save({ restore: await planTargetRestore(ctx, plan, record, options.signal) });
+      if (record.restore === null) save({ restore: await planTargetRestore(ctx, plan, record, options.signal) });
       if (record.restore === null) throw new Error('the clone has no restore plan');
       await runOrResumeRestore(ctx, record.restore, { ...options, id: `${id}-${target}`, isHandover });
     };

@@ -37,7 +37,12 @@ export async function followStack(
   }
   for (const [older, replacement] of listReplacements(deps))
     if (replacement === stack)
-      markReplaced(deps, older, target, `the stack was moved to ${target}${await describeReplacement(ctx, older, target)}`);
+      markReplaced(
+        deps,
+        older,
+        target,
+        `the stack was moved to ${target}${await describeReplacement(ctx, older, target)}`,
+      );
 }
 
 /** A restore starts the stack, so one that the operator had stopped is stopped again. */

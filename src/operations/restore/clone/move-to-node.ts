@@ -59,7 +59,10 @@ async function handOver(ctx: OperationContext, plan: ClonePlan, move: MoveContex
     await move.copyImages();
     for (let attempt = 1; record().fencedAtMs === undefined; attempt++) {
       if (attempt > MAX_BACKUP_ATTEMPTS)
-        throw new Fault('PAYLOAD_CHANGED', `cannot move ${stack}: its containers restarted during every backup attempt`);
+        throw new Fault(
+          'PAYLOAD_CHANGED',
+          `cannot move ${stack}: its containers restarted during every backup attempt`,
+        );
       await backUpSource(ctx, plan, move);
       await withLeases(ctx.deps, [stack], { signal: move.signal, outermost: true }, (signal) =>
         fenceSource(ctx, plan, { ...move, signal }),

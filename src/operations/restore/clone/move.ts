@@ -117,7 +117,12 @@ export async function isBackupStale(ctx: OperationContext, { stack, target }: Cl
 }
 
 /** Stops every service, including any that was started after the backup. */
-export async function stopSource(ctx: OperationContext, stack: string, move: string, signal: AbortSignal): Promise<void> {
+export async function stopSource(
+  ctx: OperationContext,
+  stack: string,
+  move: string,
+  signal: AbortSignal,
+): Promise<void> {
   const applied = ctx.deps.store.applied(stack);
   if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
   await quiesceStack(ctx, stack, applied.project, planFullStop(applied.desired), signal, move);
@@ -126,7 +131,11 @@ export async function stopSource(ctx: OperationContext, stack: string, move: str
 /**
  * Restarts the source of a failed move. Containers that fail to start stay recorded as quiesced and are retried later.
  */
-export async function restartSource(ctx: OperationContext, { stack, archive }: ClonePlan, move: MoveContext): Promise<void> {
+export async function restartSource(
+  ctx: OperationContext,
+  { stack, archive }: ClonePlan,
+  move: MoveContext,
+): Promise<void> {
   const { deps } = ctx;
   const { id, record, save, note = () => {} } = move;
   const { signal } = new AbortController();

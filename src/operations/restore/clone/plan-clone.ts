@@ -1,13 +1,11 @@
 // Plans a clone or move and checks for conflicts with the source stack.
-import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
-import { findTakenVolume } from '../free-target.ts';
-import { planTransfer } from '../plan-transfer.ts';
-import { describeReplacement, FOLLOW_GIT } from './follow-stack.ts';
+
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
 import type { Applied } from '../../../core/state/applied.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
@@ -19,10 +17,13 @@ import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { findTakenVolume } from '../free-target.ts';
 import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { findSharedDataConflict } from '../plan/shared-data.ts';
+import { planTransfer } from '../plan-transfer.ts';
+import { describeReplacement, FOLLOW_GIT } from './follow-stack.ts';
 
 export type CloneRequest = Pick<
   Clone,
@@ -37,7 +38,11 @@ export type ClonePlanResult =
 export const computeCloneDigest = ({ lines: _lines, restore: restorePlan, ...content }: ClonePlan): string =>
   sha256(canonicalJson({ ...content, restore: restorePlan && computeRestoreDigest(restorePlan) }));
 
-export const isMoveToNode = ({ operation, stack, target }: Pick<ClonePlan, 'operation' | 'stack' | 'target'>): boolean =>
+export const isMoveToNode = ({
+  operation,
+  stack,
+  target,
+}: Pick<ClonePlan, 'operation' | 'stack' | 'target'>): boolean =>
   operation === 'move' && getNodeName(stack) !== getNodeName(target);
 
 /** A stack that followed git on its old node does so on the new one, unless the request made it differ from git. */
@@ -71,7 +76,8 @@ export async function planClone(
   const target = getRequestTarget(request);
   const { stack, archive = null, vars, integrate, skipIntegration } = request;
   const isSameNode = getNodeName(stack) === getNodeName(target);
-  if (target === stack) return wait(`cannot ${operation} ${stack} without a new name or node: set \`target\` or \`node\``);
+  if (target === stack)
+    return wait(`cannot ${operation} ${stack} without a new name or node: set \`target\` or \`node\``);
   const owner = await findNameConflict(ctx, target);
   if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
   const applied = store.applied(stack);
@@ -187,7 +193,9 @@ export async function planClone(
 /** A bare name in a request file is the stack on `local`, which its author may not expect. */
 function describeNamesakes({ deps }: OperationContext, stack: string): string {
   const others = deps.store.allApplied().filter(({ project }) => project === getProjectName(stack));
-  return others.length === 0 ? '' : `; to mean ${others.map((other) => other.stack).join(' or ')}, name it so in a new request`;
+  return others.length === 0
+    ? ''
+    : `; to mean ${others.map((other) => other.stack).join(' or ')}, name it so in a new request`;
 }
 
 /** Finds now what the restore planner would find only after the source has stopped. */
@@ -198,7 +206,9 @@ async function findArrivalObstacle(
   { ports = {}, vars, integrate = {}, skipIntegration = [] }: CloneRequest,
 ): Promise<string | null> {
   const node = getNodeName(target);
-  const ownNames = desired.volumes.flatMap(({ name, key, external }) => (external || name === `${project}_${key}` ? [] : name));
+  const ownNames = desired.volumes.flatMap(({ name, key, external }) =>
+    external || name === `${project}_${key}` ? [] : name,
+  );
   const volume = await findTakenVolume(ctx, target, ownNames);
   if (volume !== null) return volume;
   for (const [plug, provider] of Object.entries((await loadStackAtRevision(ctx, revision, stack)).stack.integrate))
@@ -213,8 +223,11 @@ async function findArrivalObstacle(
       const taken = service.ports.find((port) =>
         container.ports.some(
           (other) =>
-            port.published > 0 && other.published === port.published && other.protocol === port.protocol &&
-            (other.hostIp === port.hostIp || [other.hostIp, port.hostIp].some((address) => address === '' || address === '0.0.0.0')),
+            port.published > 0 &&
+            other.published === port.published &&
+            other.protocol === port.protocol &&
+            (other.hostIp === port.hostIp ||
+              [other.hostIp, port.hostIp].some((address) => address === '' || address === '0.0.0.0')),
         ),
       );
       if (taken && !Object.hasOwn(ports, service.name))

@@ -1,12 +1,11 @@
 // Plans every restore of a group recovery up front, each as if its providers had already been recovered.
-import { getNodeName } from '../../../core/state/stack-id.ts';
-import { findNameConflict } from '../clone/plan-clone.ts';
-import { planTransfer } from '../plan-transfer.ts';
+
 import type { Manifest, ParsedArchive } from '../../../core/archive/manifest.ts';
 import { orderRecovery, type RecoverEdge, type RecoverNode } from '../../../core/archive/recover-order.ts';
 import { EMPTY_ENGINE, type RecoverMember, scheduleRecovery } from '../../../core/archive/recover-schedule.ts';
 import { indexObserved } from '../../../core/diff/observed-index.ts';
 import { getRecoverTarget, listReplacedStacks, type Recover } from '../../../core/spec/kinds/request.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -17,8 +16,10 @@ import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { findNameConflict } from '../clone/plan-clone.ts';
 import { checkRestoreSpace } from '../plan/free-space.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
+import { planTransfer } from '../plan-transfer.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 
 export type RecoverRequest = Pick<
@@ -69,7 +70,10 @@ export async function planRecover(
     members,
     edges: [...parsedByStack].flatMap(([stack, parsed]) => listEdges(stack, parsed, edges)),
     stacks: request.stacks,
-    rename: { ...request.rename, ...Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)])) },
+    rename: {
+      ...request.rename,
+      ...Object.fromEntries(request.stacks.map((stack) => [stack, getRecoverTarget(request, stack)])),
+    },
     ...(request.skipIntegration ? { skipIntegration: request.skipIntegration } : {}),
   });
   const replaced = listReplacedStacks(request);
@@ -104,7 +108,13 @@ export async function planRecover(
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
       const plan = embedProviderFiles(planned.plan, providerFiles);
-      steps.push({ stack: node.stack, target: node.target, needs: node.needs, restore: plan, ...(replaced.includes(node.stack) && { replaces: true as const }) });
+      steps.push({
+        stack: node.stack,
+        target: node.target,
+        needs: node.needs,
+        restore: plan,
+        ...(replaced.includes(node.stack) && { replaces: true as const }),
+      });
       for (const file of plan.made.files) if (file.blob || file.text !== undefined) providerFiles.set(file.oid, file);
       plannedProviders.set(node.target, source.addPlannedCommit(plan.made, null));
       const manifest = parsedByStack.get(node.stack)?.manifest;

@@ -1,18 +1,19 @@
 // Restores the stacks of a group archive, dependencies first. A failed stack blocks only the stacks that depend on it.
-import { LOCAL_NODE } from '../../../core/state/placement.ts';
-import { getNodeName } from '../../../core/state/stack-id.ts';
-import { findNodeOutage } from '../../runtime/node-outage.ts';
-import { beginReplacements, endReplacement } from './replace-source.ts';
+
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
+import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { findNodeOutage } from '../../runtime/node-outage.ts';
 import type { RestoreOptions } from '../restore.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import { listRecoverSteps } from './plan-recover.ts';
+import { beginReplacements, endReplacement } from './replace-source.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;
 
@@ -118,7 +119,9 @@ function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): Recov
     startedAtMs: clock.nowMs(),
     endedAtMs: 0,
     holdsBefore: Object.fromEntries(steps.map(({ target }) => [target, getCurrentHold(deps, target)])),
-    ...(replaced.length > 0 && { replacedHolds: Object.fromEntries(replaced.map(({ stack }) => [stack, store.holds(stack)])) }),
+    ...(replaced.length > 0 && {
+      replacedHolds: Object.fromEntries(replaced.map(({ stack }) => [stack, store.holds(stack)])),
+    }),
     outcomes: {},
   };
   state.request.recoveries.put(id, record);

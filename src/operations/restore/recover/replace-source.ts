@@ -1,10 +1,10 @@
 // Lets a recovered stack take the place of its copy on another node, which may be dead.
 import { Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
-import { deleteQuiesceRecords } from '../../backup/quiesce.ts';
-import type { OperationContext } from '../../context.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverStep } from '../../../state/records/recover.ts';
+import { deleteQuiesceRecords } from '../../backup/quiesce.ts';
+import type { OperationContext } from '../../context.ts';
 import { probeNode } from '../../runtime/node-outage.ts';
 import { describeReplacement, followStack } from '../clone/follow-stack.ts';
 import { markReplaced, stopReplacedCopies } from '../replaced-copies.ts';
