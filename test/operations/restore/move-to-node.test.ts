@@ -1,0 +1,296 @@
+// Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
+import { afterEach, describe, expect, it } from 'vitest';
+import { liftHolds } from '../../../src/app/stacks/holds.ts';
+import type { Request } from '../../../src/core/spec/kinds/request.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
+import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
+import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import { findReplacement, stopReplacedCopies } from '../../../src/operations/restore/replaced-copies.ts';
+import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
+import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
+import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+
+const COMPOSE = `services:
+  db:
+    image: windlass-test/busybox:1
+    restart: always
+    environment: { PASSWORD: $PASSWORD }
+    healthcheck: { test: [CMD, "true"] }
+    volumes: [data:/data]
+volumes: { data: {} }
+`;
+const STACK = `apiVersion: windlass/v1
+kind: Stack
+vars: { PASSWORD: "@secret(20,hex)!" }
+backup: { schedule: "0 3 * * *" }
+`;
+const declare = (node: string, compose = COMPOSE) => ({
+  'stacks/shop/compose.yaml': compose,
+  'stacks/shop/stack.yaml': `${STACK}node: ${node}\n`,
+});
+const NODES = ['a', 'b'] as const;
+/** `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
+const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 9;
+
+const fleets: Fleet[] = [];
+afterEach(() => {
+  for (const { world } of fleets.splice(0)) world.dispose();
+});
+
+/** Two nodes, and a client that writes a row to any running copy before every engine call and state write. */
+class Fleet {
+  readonly world = new RestoreWorld();
+  readonly rows: string[] = [];
+  mostWriters = 0;
+
+  static async deploy(): Promise<Fleet> {
+    const fleet = new Fleet();
+    fleets.push(fleet);
+    const { world } = fleet;
+    for (const node of NODES) world.addNode(node);
+    await fleet.push(declare('a'));
+    const outcome = await world.sim.apply();
+    expect([...outcome!.failures.values()].map(String)).toEqual([]);
+    fleet.write();
+    return fleet;
+  }
+
+  async push(files: Record<string, string>): Promise<void> {
+    const { sim, ctx } = this.world;
+    sim.source.push(files);
+    await sim.run(acceptRevision(ctx.deps, await sim.source.fetch()));
+  }
+
+  engine = (node: string) => this.world.node(node).world;
+  listRunning = () => NODES.filter((node) => this.engine(node).containersOf('shop').some(({ state }) => state === 'running'));
+  readRows = (node: string) => this.world.readMount('shop-db-1', '/data', node).split(' ').filter(Boolean);
+
+  write(): void {
+    const running = this.listRunning();
+    this.mostWriters = Math.max(this.mostWriters, running.length);
+    for (const node of running) {
+      const { data } = this.world.node(node);
+      const [mount] = this.engine(node).containersOf('shop')[0]!.spec.mounts;
+      this.rows.push(`${node}${this.rows.length}`);
+      data.set(mount!.name, `${data.get(mount!.name) ?? ''} ${this.rows.at(-1)}`);
+    }
+  }
+
+  /** As at boot, the engine starts every container with `restart: always`, even a stopped one. */
+  reboot(node: string): void {
+    for (const { id, state, resources } of this.engine(node).containersOf('shop'))
+      if (state === 'exited' && resources.restart === 'always') this.engine(node).start(id);
+    this.write();
+  }
+
+  tryPlan(request: Record<string, unknown>) {
+    const full = { apiVersion: 'windlass/v1', reason: 'test', expires: '2100-01-01T00:00:00Z', ...request };
+    return this.world.sim.run(planRequestOperation(this.world.ctx, full as Request, never));
+  }
+
+  async plan(request: Record<string, unknown> = MOVE): Promise<RequestOperation> {
+    const result = await this.tryPlan(request);
+    if (result.kind === 'wait') throw new Error(result.why);
+    return result.work;
+  }
+
+  /** Runs or resumes the request in a new process. */
+  run(work: RequestOperation, process = new CrashingProcess(), onCall: (call: number) => void = () => {}) {
+    process.onMutation = () => {
+      this.write();
+      onCall(process.calls);
+    };
+    this.world.restart(process);
+    return this.world.sim.run(executeRequestOperation(this.world.ctx, 'q1', work, { signal: never }));
+  }
+
+  expectOnlyOn(node: string, context = ''): void {
+    expect({ context, running: this.listRunning(), writers: this.mostWriters, rows: this.readRows(node) }).toEqual({
+      context,
+      running: [node],
+      writers: 1,
+      rows: this.rows,
+    });
+  }
+}
+
+const MOVE = { kind: 'Move', stack: 'shop@a', node: 'b' };
+
+async function listInterruptionPoints(prepare: (fleet: Fleet) => void): Promise<readonly number[]> {
+  const fleet = await Fleet.deploy();
+  prepare(fleet);
+  const counting = new CrashingProcess();
+  await fleet.run(await fleet.plan(), counting).catch(() => {});
+  return STRIDE === 1
+    ? counting.callLog.map((_, index) => index + 1)
+    : crashPoints(counting.callLog).filter((_, index) => index % STRIDE === 0);
+}
+
+const breakTarget = (fleet: Fleet): void => fleet.engine('b').setBehaviour('shop/db', { kind: 'unhealthy' });
+
+describe('a move to another node', () => {
+  it('brings the data, secrets and schedule, and keeps the old copy down until git follows', async () => {
+    const fleet = await Fleet.deploy();
+    const { world } = fleet;
+    world.secrets.set('stack/shop@a UNUSED', 'x');
+    await fleet.run(await fleet.plan());
+    fleet.expectOnlyOn('b');
+    expect(fleet.rows.some((row) => row.startsWith('b'))).toBe(true);
+    expect(world.secrets.get('stack/shop@b PASSWORD')).toBe(world.secrets.get('stack/shop@a PASSWORD'));
+    expect(fleet.engine('a').containersOf('shop')).toEqual([]);
+    expect(fleet.engine('a').engine.volumes.has('shop_data')).toBe(true);
+    expect(findReplacement(world.ctx.deps, 'shop@a')).toBe('shop@b');
+    expect(() => liftHolds(world.ctx, 'shop@a')).toThrow(expect.objectContaining({ code: 'USAGE' }));
+    await isBackupDue(world.ctx, await world.ctx.reader.read(await world.sim.source.fetch()), 'shop@b');
+    expect(world.ctx.deps.state.stack.backupSchedules.get('shop@b')?.schedule).toBe('0 3 * * *');
+
+    const [{ id }] = fleet.engine('b').containersOf('shop') as [never];
+    await fleet.push(declare('b'));
+    await world.sim.apply();
+    expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id, state: 'running' }]);
+    expect(world.ctx.deps.store.holds('shop@b')).toEqual([]);
+    expect(world.ctx.deps.store.applied('shop@b')).toMatchObject({ prune: true });
+  });
+
+  it('recreates nothing if the commit comes before the request', async () => {
+    const fleet = await Fleet.deploy();
+    await fleet.push(declare('b'));
+    await fleet.run(await fleet.plan());
+    const [{ id }] = fleet.engine('b').containersOf('shop') as [never];
+    await fleet.world.sim.apply();
+    expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id }]);
+    fleet.expectOnlyOn('b');
+  });
+
+  it('copies an image that only the source has, and leaves a tag on the target alone', async () => {
+    const fleet = await Fleet.deploy();
+    const { imageId } = fleet.engine('a').container('shop-db-1').spec;
+    const other = fleet.engine('b').moveTag('windlass-test/busybox:1', 'other');
+    fleet.engine('b').engine.images.delete(imageId);
+    await fleet.run(await fleet.plan());
+    expect(fleet.engine('b').container('shop-db-1').spec.imageId).toBe(imageId);
+    expect(fleet.engine('b').engine.imageId('windlass-test/busybox:1')).toBe(other);
+  });
+
+  it('keeps a stopped stack stopped', async () => {
+    const fleet = await Fleet.deploy();
+    await fleet.world.sim.run(runLifecycleAction(fleet.world.ctx, 'shop@a', 'stop', never));
+    await fleet.run(await fleet.plan());
+    expect(fleet.listRunning()).toEqual([]);
+    expect(fleet.world.ctx.deps.store.holds('shop@b')).toMatchObject([{ kind: 'stopped' }]);
+  });
+
+  it('waits for a taken volume, an unreachable node and an unknown one', async () => {
+    const fleet = await Fleet.deploy();
+    expect(await fleet.tryPlan({ ...MOVE, node: 'c' })).toMatchObject({ kind: 'wait' });
+    fleet.engine('b').engine.addVolume('shop_data', {});
+    expect(await fleet.tryPlan(MOVE)).toMatchObject({ kind: 'wait', why: expect.stringContaining('shop_data') });
+    fleet.engine('b').setReachable(false);
+    expect(await fleet.tryPlan(MOVE)).toMatchObject({ kind: 'wait', code: 'ENGINE_UNREACHABLE' });
+    fleet.expectOnlyOn('a');
+  });
+
+  it('gives the source what a failed target has written', async () => {
+    const fleet = await Fleet.deploy();
+    breakTarget(fleet);
+    await faultOf(fleet.run(await fleet.plan()));
+    expect(fleet.rows.some((row) => row.startsWith('b'))).toBe(true);
+    fleet.expectOnlyOn('a');
+    expect(fleet.engine('b').engine.volumes.size).toBe(0);
+    expect(fleet.world.ctx.deps.store.holds('shop@a')).toEqual([]);
+  });
+
+  it('restarts the same containers, with their restart policy, if the target never starts', async () => {
+    const fleet = await Fleet.deploy();
+    const { id } = fleet.engine('a').container('shop-db-1');
+    fleet.engine('b').setBehaviour('shop/db', { kind: 'refuse', message: 'no such device' });
+    await faultOf(fleet.run(await fleet.plan()));
+    fleet.expectOnlyOn('a');
+    fleet.engine('a').stop(id);
+    fleet.reboot('a');
+    fleet.expectOnlyOn('a');
+  });
+
+  describe.each([
+    ['succeeds', () => {}, 'b'],
+    ['fails late', breakTarget, 'a'],
+  ] as const)('that %s', (_, prepare, survivor) => {
+    const finish = async (fleet: Fleet, work: RequestOperation, context: string): Promise<void> => {
+      for (const node of NODES) fleet.reboot(node);
+      const outcome = await fleet.run(work).then(() => 'b', () => 'a');
+      expect(outcome, context).toBe(survivor);
+      fleet.expectOnlyOn(survivor, context);
+    };
+
+    it('survives a kill and a reboot of both hosts at any point', { timeout: 600_000 }, async () => {
+      for (const call of await listInterruptionPoints(prepare)) {
+        const fleet = await Fleet.deploy();
+        prepare(fleet);
+        const work = await fleet.plan();
+        const crashing = new CrashingProcess(call, call % 2 === 0 ? 'before' : 'after');
+        await fleet.run(work, crashing).catch(() => {});
+        await finish(fleet, work, `kill at ${call} ${crashing.callLog.at(-1)}`);
+      }
+    });
+
+    it('waits out an outage of both nodes at any point', { timeout: 600_000 }, async () => {
+      for (const call of await listInterruptionPoints(prepare)) {
+        const fleet = await Fleet.deploy();
+        prepare(fleet);
+        const work = await fleet.plan();
+        const cut = (now: number): void => {
+          if (now === call) for (const node of NODES) fleet.engine(node).setReachable(false);
+        };
+        await fleet.run(work, undefined, cut).catch(() => {});
+        for (const node of NODES) fleet.engine(node).setReachable(true);
+        await finish(fleet, work, `cut at ${call}`);
+      }
+    });
+  });
+});
+
+describe('a clone on another node', () => {
+  it('keeps its name, and leaves the original running', async () => {
+    const fleet = await Fleet.deploy();
+    const work = await fleet.plan({ kind: 'Clone', stack: 'shop@a', target: 'shop', node: 'b' });
+    await fleet.run(work);
+    expect(fleet.listRunning()).toEqual(['a', 'b']);
+    expect(fleet.readRows('b')[0]).toBe('a0');
+    expect(findReplacement(fleet.world.ctx.deps, 'shop@a')).toBeNull();
+  });
+});
+
+describe('a recovery onto another node', () => {
+  async function loseNode() {
+    const fleet = await Fleet.deploy();
+    const { archive } = await fleet.world.sim.run(backup(fleet.world.ctx, 'shop@a', { signal: never }));
+    fleet.engine('a').setReachable(false);
+    return { fleet, work: await fleet.plan({ kind: 'Recover', stacks: ['shop@a'], archive, node: 'b' }) };
+  }
+
+  it('replaces a dead node, and stops the old copy for good when it returns', async () => {
+    const { fleet, work } = await loseNode();
+    await fleet.run(work);
+    expect(fleet.readRows('b')[0]).toBe('a0');
+    const { ctx } = fleet.world;
+    expect(ctx.deps.store.applied('shop@a')).toBeNull();
+
+    fleet.engine('a').setReachable(true);
+    const node = ctx.forNode('a');
+    const stopOld = async () => fleet.world.sim.run(stopReplacedCopies(node, await node.observer.observe('known'), never));
+    expect(await stopOld()).toEqual(['shop@a']);
+    fleet.reboot('a');
+    expect(fleet.listRunning()).toEqual(['b']);
+    expect(fleet.readRows('a')[0]).toBe('a0');
+    expect(await stopOld()).toEqual([]);
+  });
+
+  it('leaves the old copy in charge if the recovery fails', async () => {
+    const { fleet, work } = await loseNode();
+    breakTarget(fleet);
+    expect(await faultOf(fleet.run(work))).toMatchObject({ code: 'RESTORE_FAILED' });
+    expect(fleet.world.ctx.deps.store.holds('shop@a')).toEqual([]);
+    expect(fleet.world.ctx.deps.store.applied('shop@a')).not.toBeNull();
+  });
+});
