@@ -181,9 +181,9 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     maxLifetime: 'the longest validity of a request or approval',
     minDelay: 'the shortest wait before a request may run',
   }),
-  Restore: { stack: 'the archived stack', target: 'another name to restore it under', ...REQUEST },
+  Restore: { node: 'the node to restore onto', stack: 'the archived stack', target: 'another name to restore it under', ...REQUEST },
   Recover: REQUEST,
-  Clone: { stack: 'the stack to copy', target: 'the name of the copy', node: NODE, ...REQUEST },
-  Move: { stack: 'the stack to move', target: 'its new name', node: NODE, ...REQUEST },
+  Clone: { stack: 'the stack to copy', target: 'the name of the copy', node: 'the node of the copy', ...REQUEST },
+  Move: { stack: 'the stack to move', target: 'its new name', node: 'its new node', ...REQUEST },
   Purge: { stack: 'the stack that owns the volumes', ...REQUEST },
 };

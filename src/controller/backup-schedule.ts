@@ -1,5 +1,6 @@
 // Runs scheduled backups, one at a time on each node, and applies the `keep` policy after each.
 
+import { listReplacements } from '../operations/restore/replaced-copies.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { EventReason } from '../core/status/event.ts';
@@ -37,7 +38,8 @@ export class BackupSchedule {
   async queueDue(snapshot: FleetSnapshot | null): Promise<void> {
     const { ctx, hint, signal } = this.#options;
     if (!snapshot) return;
-    for (const name of snapshot.fleet.layers.flat().concat([...snapshot.fleet.broken.keys()]))
+    const { layers, broken } = snapshot.fleet;
+    for (const name of new Set([...layers.flat(), ...broken.keys(), ...listReplacements(ctx.deps).values()]))
       if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(getNodeName(name)))
         hint(name);
   }

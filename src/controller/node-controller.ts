@@ -1,4 +1,5 @@
 // Runs the part of the reconcile loop that belongs to one node. No other node waits for anything in here.
+import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
@@ -168,7 +169,7 @@ export class NodeController {
   /** Quiesced services must not wait for the first fetch. If this fails, the node's first resync starts the recovery. */
   async #recoverIfReachable(): Promise<void> {
     try {
-      await this.monitor.observe([]);
+      await stopReplacedCopies(this.scope.ctx, await this.monitor.observe([]), this.scope.abort);
       await this.recovery.start();
     } catch (error) {
       this.monitor.reportError(error);

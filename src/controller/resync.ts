@@ -1,4 +1,5 @@
 // Evaluates all stacks of a node against one observation, queues those that need work, and starts the prune.
+import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
@@ -95,6 +96,7 @@ export class Resync {
       const names = revision.listManagedStacks().filter(owns);
       // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
       const index = await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name)));
+      await stopReplacedCopies(ctx, index, this.#scope.abort);
       await recovery.start();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
       evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);

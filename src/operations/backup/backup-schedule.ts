@@ -1,4 +1,5 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
+import { listReplacements } from '../restore/replaced-copies.ts';
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { findMissedBackup } from '../../core/status/backup-health.ts';
@@ -21,7 +22,10 @@ export interface BackupStatus {
   readonly failing: FailingBackup | null;
 }
 
-/** Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule. */
+/**
+ * Returns null if the stack has no schedule or is not deployed. An invalid stack keeps its deployed schedule, as does a
+ * moved one that git still declares on its old node.
+ */
 async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<string | null> {
   const { store } = ctx.deps;
   const declared = snapshot.fleet.stacks.get(name);
@@ -29,7 +33,8 @@ async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, n
     const { schedule } = getBackupSettings(declared);
     return schedule !== undefined && store.applied(name) ? schedule : null;
   }
-  const applied = snapshot.fleet.broken.has(name) ? store.applied(name) : null;
+  const isMoved = [...listReplacements(ctx.deps).values()].includes(name);
+  const applied = snapshot.fleet.broken.has(name) || isMoved ? store.applied(name) : null;
   if (!applied) return null;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);

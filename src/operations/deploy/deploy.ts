@@ -1,5 +1,6 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
@@ -66,6 +67,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
   const names = options.dryRun ? [] : options.stacks.map((evaluated) => evaluated.name);
   // Only a restore deploys under a lease that it already holds.
   const outermost = options.operation !== 'restore';
+  if (outermost) for (const name of names) assertNotReplaced(options.ctx.deps, name);
   return withLeases(options.ctx.deps, names, { signal: options.signal, outermost }, (signal) =>
     runDeploy({ ...options, signal }),
   );

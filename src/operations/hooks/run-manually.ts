@@ -1,4 +1,5 @@
 // Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -39,6 +40,7 @@ export async function runHookManually(
   if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
   if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
+  assertNotReplaced(deps, name);
   return withLeases(deps, [name], { signal: options.signal }, async (signal) => {
     await resumeInterruptedHooks(ctx, [name], { ...options, signal });
     const subject = applied

@@ -1,6 +1,7 @@
 // Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
 // Scaling deploys nothing, so it refuses a service that differs from git in any other way.
 
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import type { Cause } from '../../core/diff/change.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
@@ -41,6 +42,7 @@ export async function scaleStack(
     );
   for (const [service, count] of replicas) assertScalable(evaluated, service, count);
 
+  assertNotReplaced(deps, evaluated.name);
   return withLeases(deps, [evaluated.name], { signal, outermost: true }, (signal) =>
     runScale(ctx, evaluated, replicas, signal),
   );
