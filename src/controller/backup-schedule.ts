@@ -1,6 +1,5 @@
 // Runs scheduled backups, one at a time on each node, and applies the `keep` policy after each.
 
-import { listReplacements } from '../operations/restore/replaced-copies.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { EventReason } from '../core/status/event.ts';
@@ -9,6 +8,7 @@ import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { backup } from '../operations/backup/backup.ts';
 import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../operations/context.ts';
+import { listReplacements } from '../operations/restore/replaced-copies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 
 /** How often the controller checks for due backups and drills. */

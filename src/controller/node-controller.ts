@@ -1,8 +1,9 @@
 // Runs the part of the reconcile loop that belongs to one node. No other node waits for anything in here.
-import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
+
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
+import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { FleetStatus } from './fleet-status.ts';

@@ -1,5 +1,5 @@
 // Evaluates all stacks of a node against one observation, queues those that need work, and starts the prune.
-import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
+
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
@@ -10,6 +10,7 @@ import type { Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
+import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';

@@ -108,6 +108,10 @@ export interface ContainerEngine {
   /** Returns the digest that a tag has in its registry, without pulling. Throws IMAGE_PULL_FAILED. */
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
+  /** Streams an image without its tags, as `docker save` does. */
+  saveImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Imports the output of `saveImage`, which may come from another engine. */
+  loadImage(image: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Never forces the removal. Returns false if a container, another image or a second name keeps the image. */
   removeImage(id: string, signal: AbortSignal): Promise<boolean>;
 

@@ -35,7 +35,7 @@ import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
-import { readRegistryDigest, removeImage, tagImage } from './images.ts';
+import { loadImage, readRegistryDigest, removeImage, saveImage, tagImage } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
@@ -315,6 +315,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     readRegistryDigest: (image, signal) =>
       withRegistryAuth(image, { environment, run, signal }, (auth) => readRegistryDigest(client, image, auth, signal)),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
+    saveImage: (id, signal) => saveImage(client, id, signal),
+    loadImage: (image, signal) => loadImage(client, image, signal),
     removeImage: (id, signal) => removeImage(client, id, signal),
     start: (id, signal) =>
       mutateContainer(id, {

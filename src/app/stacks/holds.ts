@@ -1,9 +1,13 @@
 // Suspends and resumes stacks.
+
 import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isCreatedByRequest } from '../../operations/reconcile/request-stacks.ts';
+import { findClaimingRequest } from '../../operations/requests/claimed-stacks.ts';
+import { assertNotReplaced, findReplacement } from '../../operations/restore/replaced-copies.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Detailed, StackInput } from '../call.ts';
@@ -48,12 +52,22 @@ export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[]
   const { store, state } = ctx.deps;
   assertNotRestoring(ctx, stack);
   assertNotMoving(ctx, stack);
+  assertReplacementGone(ctx, stack);
   abandonMove(ctx, stack);
   const lifted = store.holds(stack);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);
   return lifted;
+}
+
+/** Only a commit that declares both copies says that the old one may run next to its replacement. */
+function assertReplacementGone({ deps }: OperationContext, stack: string): void {
+  const replacement = findReplacement(deps, stack);
+  if (replacement === null) return;
+  const applied = deps.store.applied(replacement);
+  const isUndeclared = applied !== null && isCreatedByRequest(deps.state, applied);
+  if (isUndeclared || findClaimingRequest(deps, stack) !== null) assertNotReplaced(deps, stack);
 }
 
 /** Also checks the stored requests, because the source stack has a quiesce record during only a part of a move. */

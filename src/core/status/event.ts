@@ -42,6 +42,7 @@ export type EventReason =
   | 'SecretsImported'
   | 'SourceRecovered'
   | 'Uninstalled'
+  | 'OldCopyStopped'
   | 'UninstallFailed'
   | 'VolumeLeft';
 

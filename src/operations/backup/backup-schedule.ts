@@ -1,5 +1,5 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
-import { listReplacements } from '../restore/replaced-copies.ts';
+
 import type { Fault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { findMissedBackup } from '../../core/status/backup-health.ts';
@@ -7,6 +7,7 @@ import { isDue, nextRunMs } from '../../core/status/schedule.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
+import { listReplacements } from '../restore/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getBackupSettings } from './backup-settings.ts';
 

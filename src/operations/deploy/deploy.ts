@@ -1,6 +1,5 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
-import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
@@ -19,6 +18,7 @@ import { isInInventory, markInstalling } from '../lifecycle/inventory.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { findHandovers } from '../reconcile/handover.ts';
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import { withLeases } from '../with-leases.ts';
 import { planDeploy } from './deploy-plan.ts';
 import { createSupersededFault, type DeployRun } from './deploy-run.ts';

@@ -1,5 +1,5 @@
 // Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
-import { assertNotReplaced } from '../restore/replaced-copies.ts';
+
 import { asFault, Fault } from '../../core/fault.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -10,6 +10,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import { isInInventory } from '../lifecycle/inventory.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { withLeases } from '../with-leases.ts';
 import { computeHooksDigest } from './hooks-digest.ts';

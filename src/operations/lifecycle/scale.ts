@@ -1,7 +1,6 @@
 // Scales the services of a suspended stack manually. Resuming the stack restores the declared replica counts.
 // Scaling deploys nothing, so it refuses a service that differs from git in any other way.
 
-import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import type { Cause } from '../../core/diff/change.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
@@ -15,6 +14,7 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
 import { selectActiveHold } from '../reconcile/active-holds.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
 import { withLeases } from '../with-leases.ts';
 import { isInInventory } from './inventory.ts';

@@ -13,6 +13,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { unquiesceStack, withQuiesceRecord } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import { withLeases } from '../with-leases.ts';
 import { loadComposeHookInput, selectService } from './compose-hook-input.ts';
 import { isInInventory } from './inventory.ts';
@@ -41,6 +42,7 @@ export async function runLifecycleAction(
   const { deps, observer } = ctx;
   const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack);
   if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
+  if (action !== 'stop') assertNotReplaced(deps, stack);
   // A Compose project of this name may exist without being managed by Windlass.
   if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
   return withLeases(deps, [stack], { signal, outermost: true }, async (signal) => {

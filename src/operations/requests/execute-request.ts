@@ -1,5 +1,6 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
 
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
@@ -36,7 +37,13 @@ import {
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';
 
 /** These faults are transient: the request is retried instead of failed. */
-const TRANSIENT_FAULTS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
+const TRANSIENT_FAULTS: ReadonlySet<string> = new Set([
+  'CANCELLED',
+  'ENGINE_UNREACHABLE',
+  'ENGINE_CHANGED',
+  'ENGINE_DUPLICATE',
+  'LOCK_HELD',
+]);
 /** When resuming a claimed request, a failure to write state is also retried. */
 const RETRY_ON_RESUME: ReadonlySet<string> = new Set([...TRANSIENT_FAULTS, 'FILES_FAILED']);
 
@@ -133,7 +140,7 @@ export async function claimAndExecute(
     // The request stays claimed, and resumes when the stack's lease is released.
     if (error instanceof Fault && error.code === 'LOCK_HELD') return null;
     // The outage of one node must not keep the requests for the others from running.
-    if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE' && ctx.nodeNames.length > 1) return null;
+    if (error instanceof Fault && isEngineUnavailable(error.code) && ctx.nodeNames.length > 1) return null;
     try {
       publishEvent(deps, {
         stack: getRequestStack(evaluated.evaluation),
@@ -305,7 +312,7 @@ export async function resumeClaimedRequests(
     } catch (error) {
       if (signal.aborted || !(error instanceof Fault) || !RETRY_ON_RESUME.has(error.code)) throw error;
       // Lease conflicts and engine outages are transient and are reported elsewhere.
-      if (error.code !== 'LOCK_HELD' && error.code !== 'ENGINE_UNREACHABLE')
+      if (error.code !== 'LOCK_HELD' && !isEngineUnavailable(error.code))
         log(redact(`request ${snapshot.id}: ${error.message}; retrying at the next poll`), 'error');
     }
   }

@@ -26,9 +26,8 @@ export async function listRequestDiscards(
     return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
-  const { archives } = requireArchiveTools(ctx.deps);
+  const { archives } = requireArchiveTools(deps);
   const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
-    const { deps } = ctx;
     const { manifest } = await readArchive(archives, archive);
     return measureDiscards(
       ctx,

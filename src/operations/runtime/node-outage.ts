@@ -52,5 +52,6 @@ export async function findInterruption(
   signal: AbortSignal,
 ): Promise<Fault | null> {
   if (signal.aborted || INTERRUPTIONS.has(fault.code)) return fault;
+  if (fault.code === 'ENGINE_TIMEOUT') return new Fault('ENGINE_UNREACHABLE', fault.message, { cause: fault });
   return findNodeOutage(ctx, stacks);
 }

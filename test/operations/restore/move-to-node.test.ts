@@ -63,7 +63,12 @@ class Fleet {
   }
 
   engine = (node: string) => this.world.node(node).world;
-  listRunning = () => NODES.filter((node) => this.engine(node).containersOf('shop').some(({ state }) => state === 'running'));
+  listRunning = () =>
+    NODES.filter((node) =>
+      this.engine(node)
+        .containersOf('shop')
+        .some(({ state }) => state === 'running'),
+    );
   readRows = (node: string) => this.world.readMount('shop-db-1', '/data', node).split(' ').filter(Boolean);
 
   write(): void {
@@ -218,7 +223,10 @@ describe('a move to another node', () => {
   ] as const)('that %s', (_, prepare, survivor) => {
     const finish = async (fleet: Fleet, work: RequestOperation, context: string): Promise<void> => {
       for (const node of NODES) fleet.reboot(node);
-      const outcome = await fleet.run(work).then(() => 'b', () => 'a');
+      const outcome = await fleet.run(work).then(
+        () => 'b',
+        () => 'a',
+      );
       expect(outcome, context).toBe(survivor);
       fleet.expectOnlyOn(survivor, context);
     };
@@ -278,7 +286,8 @@ describe('a recovery onto another node', () => {
 
     fleet.engine('a').setReachable(true);
     const node = ctx.forNode('a');
-    const stopOld = async () => fleet.world.sim.run(stopReplacedCopies(node, await node.observer.observe('known'), never));
+    const stopOld = async () =>
+      fleet.world.sim.run(stopReplacedCopies(node, await node.observer.observe('known'), never));
     expect(await stopOld()).toEqual(['shop@a']);
     fleet.reboot('a');
     expect(fleet.listRunning()).toEqual(['b']);

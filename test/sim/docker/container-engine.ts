@@ -346,6 +346,20 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         if (!image) throw new Fault('IMAGE_MISSING', `No such image: ${id}`, { data: { image: id } });
         engine.addImage(image, reference);
       }),
+    async *saveImage(id, signal) {
+      yield await call({ method: 'saveImage', mutating: false, target: id, signal }, () => {
+        const image = engine.images.get(id);
+        if (!image) throw new Fault('IMAGE_MISSING', `No such image: ${id}`, { data: { image: id } });
+        return Buffer.from(JSON.stringify({ ...image, digests: [] }));
+      });
+    },
+    async loadImage(stream, signal) {
+      const chunks: Uint8Array[] = [];
+      for await (const chunk of stream) chunks.push(chunk);
+      await call({ method: 'loadImage', mutating: true, target: '', signal }, () => {
+        engine.addImage(JSON.parse(Buffer.concat(chunks).toString()), null);
+      });
+    },
     removeImage: (id, signal) =>
       call({ method: 'removeImage', mutating: true, target: id, signal }, () => removeSimImage(world, id)),
 

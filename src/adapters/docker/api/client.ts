@@ -3,6 +3,7 @@
 import http from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
+import { pipeline, Readable } from 'node:stream';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import {
@@ -20,6 +21,8 @@ export interface ApiRequest {
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
   /** A Buffer is sent as a tar archive, and any other value as JSON. */
   readonly body?: unknown;
+  /** A tar archive of any size, streamed instead of `body`. */
+  readonly upload?: AsyncIterable<Uint8Array>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
   /** The deadline covers the whole response, or only the response headers for a stream. */
@@ -151,7 +154,8 @@ export function openApiClient(
         // Over TCP the default Host header must stay, because the engine's certificate is verified against it.
         ...(address.kind === 'socket' ? { host: 'docker' } : {}),
         ...(type === null ? {} : { 'content-type': type }),
-        ...(request.method === 'GET' ? {} : { 'content-length': payload?.length ?? 0 }),
+        ...(request.upload ? { 'content-type': 'application/x-tar' } : {}),
+        ...(request.method === 'GET' || request.upload ? {} : { 'content-length': payload?.length ?? 0 }),
         ...request.headers,
       },
       signal,
@@ -161,7 +165,12 @@ export function openApiClient(
         const outgoing = module.request(options);
         outgoing.once('response', (head) => resolve({ head }));
         outgoing.on('error', (error) => resolve({ error, stale: outgoing.reusedSocket }));
-        outgoing.end(payload);
+        if (!request.upload) outgoing.end(payload);
+        else {
+          // The failure of the source must win over the reset connection that it causes.
+          const source = Readable.from(request.upload).once('error', (error) => resolve({ error, stale: false }));
+          pipeline(source, outgoing, () => {});
+        }
       });
     let outcome = await sendOnce();
     // A healthy engine may have closed an idle keep-alive connection, and a GET is safe to retry.
