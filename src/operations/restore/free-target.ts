@@ -1,4 +1,5 @@
 // Checks that a stack which arrives on another node overwrites nothing there.
+import type { DesiredVolume } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { describeLocation } from '../../ports/data-mover.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
@@ -6,13 +7,17 @@ import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { locateLivePath } from './plan/archived-paths.ts';
 
-/** Describes the first of the volumes that exists on the target's node, or returns null. */
+/** Describes a volume on the target's node that the arriving stack would take for its own, or returns null. */
 export async function findTakenVolume(
   parent: OperationContext,
   target: string,
-  names: readonly string[],
+  source: { readonly project: string; readonly volumes: readonly Pick<DesiredVolume, 'key' | 'name' | 'external'>[] },
 ): Promise<string | null> {
   const ctx = parent.forStack(target);
+  // Compose derives a default name from the project, and an explicit one stays.
+  const names = source.volumes
+    .filter(({ external }) => !external)
+    .map(({ key, name }) => (name === `${source.project}_${key}` ? `${getProjectName(target)}_${key}` : name));
   const { volumes } = (await ctx.observer.observe('known')).observed;
   const taken = volumes.find(({ name, project }) => names.includes(name) || project === getProjectName(target));
   return taken ? `volume ${taken.name} already exists on node ${ctx.node.name}: purge or remove it first` : null;

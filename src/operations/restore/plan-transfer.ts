@@ -28,10 +28,7 @@ export async function planTransfer(
   const plan = () => planRestore(ctx, request, signal, plannedProviders, stopped);
   if (getNodeName(stack) === getNodeName(target) || ctx.deps.store.applied(target)) return plan();
   const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, request.archive);
-  const ownNames = manifest.volumes.flatMap(({ name, key, external }) =>
-    external || name === `${manifest.project}_${key}` ? [] : name,
-  );
-  const volume = await findTakenVolume(ctx, target, ownNames);
+  const volume = await findTakenVolume(ctx, target, manifest);
   if (volume !== null) return { kind: 'wait', why: volume };
   const canCopy = !isSourceDead && request.images !== 'current' && ctx.nodeNames.includes(getNodeName(stack));
   if (canCopy && manifest.stack === stack && (await findNodeOutage(ctx, [stack])) === null) {

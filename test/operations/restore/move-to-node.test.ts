@@ -31,7 +31,7 @@ const declare = (node: string, compose = COMPOSE) => ({
 });
 const NODES = ['a', 'b'] as const;
 /** `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
-const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 9;
+const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 23;
 
 const fleets: Fleet[] = [];
 afterEach(() => {

@@ -75,6 +75,7 @@ export async function planClone(
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const target = getRequestTarget(request);
   const { stack, archive = null, vars, integrate, skipIntegration } = request;
+  if (!ctx.nodeNames.includes(getNodeName(target))) return wait(`node ${getNodeName(target)} is not in windlass.yaml`);
   const isSameNode = getNodeName(stack) === getNodeName(target);
   if (target === stack)
     return wait(`cannot ${operation} ${stack} without a new name or node: set \`target\` or \`node\``);
@@ -201,15 +202,12 @@ function describeNamesakes({ deps }: OperationContext, stack: string): string {
 /** Finds now what the restore planner would find only after the source has stopped. */
 async function findArrivalObstacle(
   ctx: OperationContext,
-  { stack, project, desired, revision }: Applied,
+  { stack, desired, revision }: Applied,
   target: string,
   { ports = {}, vars, integrate = {}, skipIntegration = [] }: CloneRequest,
 ): Promise<string | null> {
   const node = getNodeName(target);
-  const ownNames = desired.volumes.flatMap(({ name, key, external }) =>
-    external || name === `${project}_${key}` ? [] : name,
-  );
-  const volume = await findTakenVolume(ctx, target, ownNames);
+  const volume = await findTakenVolume(ctx, target, desired);
   if (volume !== null) return volume;
   for (const [plug, provider] of Object.entries((await loadStackAtRevision(ctx, revision, stack)).stack.integrate))
     if (integrate[plug] === undefined && !skipIntegration.includes(plug))

@@ -39,7 +39,9 @@ export async function returnWrites(ctx: OperationContext, plan: ClonePlan, move:
     if (interruption) throw interruption;
     if (listUnfinishedRestores(deps).some((restore) => restore.plan.target === stack))
       throw new Fault('LOCK_HELD', `the restore of ${stack} has not ended: ${fault.message}`);
-    return `${kept} (${deps.redact(fault.message)})`;
+    const newer = deps.state.request.restores.get(`${id}-${stack}`)?.rescue;
+    const also = newer && newer !== 'due' ? `; archive ${newer.archive} adds what ${stack} wrote on that data` : '';
+    return `${kept} (${deps.redact(fault.message)})${also}`;
   }
 }
 
