@@ -182,7 +182,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     minDelay: 'the shortest wait before a request may run',
   }),
   Restore: { node: 'the node to restore onto', stack: 'the archived stack', target: 'another name to restore it under', ...REQUEST },
-  Recover: REQUEST,
+  Recover: { node: 'the node to recover onto; a stack that keeps its name replaces its copy on the old node', ...REQUEST },
   Clone: { stack: 'the stack to copy', target: 'the name of the copy', node: 'the node of the copy', ...REQUEST },
   Move: { stack: 'the stack to move', target: 'its new name', node: 'its new node', ...REQUEST },
   Purge: { stack: 'the stack that owns the volumes', ...REQUEST },

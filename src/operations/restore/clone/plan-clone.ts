@@ -75,7 +75,8 @@ export async function planClone(
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const target = getRequestTarget(request);
   const { stack, archive = null, vars, integrate, skipIntegration } = request;
-  if (!ctx.nodeNames.includes(getNodeName(target))) return wait(`node ${getNodeName(target)} is not in windlass.yaml`);
+  if (!ctx.nodeNames.includes(getNodeName(target)))
+    return wait(`cannot ${operation} to node ${getNodeName(target)}: it is not in windlass.yaml`);
   const isSameNode = getNodeName(stack) === getNodeName(target);
   if (target === stack)
     return wait(`cannot ${operation} ${stack} without a new name or node: set \`target\` or \`node\``);
