@@ -110,7 +110,7 @@ export class Controller {
       revision,
       queue,
       reporter,
-      nodes: { isReachable },
+      nodes: { isReachable, hasOutage: (node) => this.#nodes.hasOutage(node) },
       stop,
       abort: this.#abort.signal,
     };

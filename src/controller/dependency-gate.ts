@@ -1,53 +1,105 @@
-// Holds a deploy back until the stacks that it depends on are deployed, and requeues it when they are.
+// Holds a deploy back until its dependencies and its earlier copies are deployed, and requeues it when they are.
 import type { Dependency } from '../core/plan/dependencies.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
+import type { Condition } from '../core/status/condition.ts';
+import type { UnreadyDependency } from '../core/status/outcome.ts';
+import { isAttemptOf } from '../operations/images/stack-images.ts';
+import { listEarlierCopies } from '../operations/reconcile/earlier-copies.ts';
+import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
+import { needsWork } from '../operations/reconcile/needs-work.ts';
 import type { ControllerScope } from './scope.ts';
+
+export type Blocker = UnreadyDependency & { readonly dependency: Dependency['kind'] };
+
+const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
+  'Progressing',
+  'Superseded',
+  'BackingUp',
+  'OutsideWindow',
+  'DependencyNotReady',
+]);
 
 export class DependencyGate {
   readonly #scope: ControllerScope;
-  readonly #waiting = new Map<string, Dependency>();
+  readonly #waiting = new Map<string, Blocker>();
+  /** For each copy, the desired state for which its earlier copies were last queued. */
+  readonly #announced = new Map<string, string>();
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
   }
 
-  /** Returns the first dependency that is not met yet, or null. A busy stack's status may describe an older commit. */
-  findBlocker(stack: string, dependencies: readonly Dependency[]): Dependency | null {
-    const { queue } = this.#scope;
-    return dependencies.find((dependency) => queue.isBusy(dependency.stack) || !this.#isMet(stack, dependency)) ?? null;
+  /** Returns the first earlier copy or dependency that is not ready yet, or null. */
+  findBlocker(evaluated: EvaluatedStack): Blocker | null {
+    const copy = this.#findUnreadyCopy(evaluated);
+    if (copy) return copy;
+    const blockers = evaluated.dependencies.map(({ stack, kind }) => ({ provider: stack, dependency: kind }));
+    return blockers.find((blocker) => this.#isBlocking(evaluated.name, blocker)) ?? null;
   }
 
-  /** Records which dependency the stack waits for, so that `release` requeues it. */
-  setBlocker(stack: string, blocker: Dependency | null): void {
+  /** Records what the stack waits for, so that `release` requeues it. */
+  setBlocker(stack: string, blocker: Blocker | null): void {
     if (blocker) this.#waiting.set(stack, blocker);
     else this.#waiting.delete(stack);
   }
 
   /** Call after each reconcile of `provider`. Even a failed deploy may have created the missing network or volume. */
   release(provider: string): void {
-    for (const [stack, blocker] of this.#waiting)
-      if (blocker.stack === provider && (blocker.kind !== 'declared' || this.#isMet(stack, blocker)))
-        this.#requeue(stack, provider);
+    for (const [stack, blocker] of [...this.#waiting])
+      if (blocker.provider === provider && (blocker.dependency !== 'declared' || !this.#isBlocking(stack, blocker)))
+        this.#requeue(stack, blocker);
   }
 
   /** Call this when the status of a node's stacks has changed without a reconcile. */
   releaseOtherNodes(node: string): void {
-    for (const [stack, blocker] of this.#waiting)
-      if (getNodeName(blocker.stack) === node && getNodeName(stack) !== node && !this.findBlocker(stack, [blocker]))
-        this.#requeue(stack, blocker.stack);
+    for (const [stack, blocker] of [...this.#waiting]) {
+      if (getNodeName(blocker.provider) !== node || getNodeName(stack) === node) continue;
+      if (blocker.earlierCopy || !this.#isBlocking(stack, blocker)) this.#requeue(stack, blocker);
+    }
   }
 
-  #requeue(stack: string, provider: string): void {
+  /** A copy is requeued whatever became of the earlier one, so that its status gives the reason. */
+  #requeue(stack: string, { provider, earlierCopy }: Blocker): void {
     this.#waiting.delete(stack);
-    this.#scope.queue.add(stack, `provider ${provider} is ready`);
+    if (earlierCopy) this.#scope.queue.hint(stack, `rollout after ${provider}`);
+    else this.#scope.queue.add(stack, `provider ${provider} is ready`);
   }
 
-  #isMet(dependent: string, { stack, kind }: Dependency): boolean {
-    const { deps, revision } = this.#scope;
-    if (kind === 'co-creator') return true;
-    const ready = deps.store.conditions(stack).find(({ type }) => type === 'Ready');
-    // The resync of another node may not have reached this commit yet.
-    const mayLag = getNodeName(stack) !== getNodeName(dependent) && !revision.isRequestStack(stack);
-    return ready?.status === 'True' && (!mayLag || ready.revision === revision.commit);
+  #findUnreadyCopy(evaluated: EvaluatedStack): Blocker | null {
+    const { deps, queue, revision, nodes } = this.#scope;
+    const { name, stack, snapshot, resolved, attempt } = evaluated;
+    if (!stack.previousCopy || evaluated.diff.situation === 'drift' || !needsWork(evaluated)) return null;
+    // A rollback and a deploy that has begun must not be left half done.
+    if (evaluated.rolledBackFrom || isAttemptOf(attempt, evaluated)) return null;
+    const copies = listEarlierCopies(deps, snapshot.fleet, name, (copy) => {
+      const declared = snapshot.fleet.stacks.get(copy);
+      return nodes.hasOutage(getNodeName(copy)) || (declared !== undefined && revision.findHold(declared) !== null);
+    });
+    // A changed secret or host file comes without a commit, and this node may be the first to notice it.
+    if (this.#announced.get(name) !== resolved.desired.digest)
+      for (const copy of copies) if (!queue.isBusy(copy.stack)) queue.hint(copy.stack, `rollout before ${name}`);
+    this.#announced.set(name, resolved.desired.digest);
+    for (const { stack: provider, kind } of copies) {
+      const ready = this.#readReady(provider);
+      const isCurrent = ready?.revision === snapshot.revision.commit;
+      if (isCurrent && ready.status === 'True' && !queue.isBusy(provider)) continue;
+      const hasFailed = isCurrent && ready.status !== 'True' && !WAITING_REASONS.has(ready.reason);
+      return { provider, dependency: kind, earlierCopy: { failure: hasFailed ? ready.message || ready.reason : '' } };
+    }
+    return null;
+  }
+
+  /** The status of a busy stack may describe an older commit, and so may that of a stack on a slower node. */
+  #isBlocking(dependent: string, { provider, dependency }: Blocker): boolean {
+    const { queue, revision } = this.#scope;
+    if (queue.isBusy(provider)) return true;
+    if (dependency === 'co-creator') return false;
+    const ready = this.#readReady(provider);
+    const mayLag = getNodeName(provider) !== getNodeName(dependent) && !revision.isRequestStack(provider);
+    return ready?.status !== 'True' || (mayLag && ready.revision !== revision.commit);
+  }
+
+  #readReady(stack: string): Condition | undefined {
+    return this.#scope.deps.store.conditions(stack).find(({ type }) => type === 'Ready');
   }
 }

@@ -1,6 +1,6 @@
 // Keeps the Ready condition of the whole fleet, which reflects the source and the nodes.
 import type { Fault } from '../core/fault.ts';
-import type { Condition } from '../core/status/condition.ts';
+import type { Condition, Reason } from '../core/status/condition.ts';
 import { readRewrittenTip } from '../operations/source/accept-revision.ts';
 import type { ControllerScope } from './scope.ts';
 
@@ -21,10 +21,14 @@ function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean):
     : 'the newest commit descends from an accepted commit again';
 }
 
+export interface Outage {
+  readonly reason: Reason;
+  readonly message: string;
+}
+
 export class FleetStatus {
   readonly #scope: ControllerScope;
-  /** The description of each node's outage. */
-  readonly #outages = new Map<string, string>();
+  readonly #outages = new Map<string, Outage>();
   /** The error of the last fetch. It is null after a success and undefined before the first fetch. */
   #sourceError: Fault | null | undefined;
 
@@ -38,9 +42,9 @@ export class FleetStatus {
   }
 
   /** Null ends the node's outage. */
-  setOutage(node: string, message: string | null): void {
-    if (message === null) this.#outages.delete(node);
-    else this.#outages.set(node, message);
+  setOutage(node: string, outage: Outage | null): void {
+    if (outage === null) this.#outages.delete(node);
+    else this.#outages.set(node, outage);
     this.#update();
   }
 
@@ -50,14 +54,15 @@ export class FleetStatus {
     const before = store.conditions(FLEET).find((condition) => condition.type === 'Ready');
     // Until the first fetch, the source error stored before the restart remains valid.
     if (this.#sourceError === undefined && before?.status === 'False') return;
+    const outages = [...this.#outages.values()];
     const [status, reason] = this.#sourceError
       ? (['False', REJECTION_REASONS[this.#sourceError.code] ?? 'SourceUnreachable'] as const)
-      : this.#outages.size > 0
-        ? (['Unknown', 'EngineUnreachable'] as const)
+      : outages[0]
+        ? (['Unknown', outages[0].reason] as const)
         : (['True', 'Succeeded'] as const);
-    const message = redact(this.#sourceError?.message ?? [...this.#outages.values()].join('; '));
+    const message = redact(this.#sourceError?.message ?? outages.map((outage) => outage.message).join('; '));
     // Each newly rejected commit gets an event. A source error whose text changes does not.
-    const hasNewMessage = (reason === 'NotVerified' || reason === 'EngineUnreachable') && before?.message !== message;
+    const hasNewMessage = (reason === 'NotVerified' || status === 'Unknown') && before?.message !== message;
     if (before?.status === status && before.reason === reason && !hasNewMessage) return;
     const condition: Condition = {
       type: 'Ready',

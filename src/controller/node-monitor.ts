@@ -2,11 +2,13 @@
 import { matchesContainerId } from '../core/diff/namespaces.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { listJoinedContainers } from '../core/diff/shared-mounts.ts';
+import { isEngineUnaccepted } from '../core/engine-availability.ts';
 import { asFault, Fault } from '../core/fault.ts';
 import type { EngineEvent } from '../core/state/observed.ts';
-import { LOCAL_NODE } from '../core/state/placement.ts';
-import { formatStackId, getProjectName } from '../core/state/stack-id.ts';
-import { listInventory } from '../operations/lifecycle/inventory.ts';
+import { formatStackId } from '../core/state/stack-id.ts';
+import type { Reason } from '../core/status/condition.ts';
+import { FAULT_REASONS } from '../core/status/fault-reason.ts';
+import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
@@ -35,7 +37,8 @@ export class NodeMonitor {
   readonly #fleetStatus: FleetStatus;
   readonly #listener: NodeListener;
   #outage: Fault | null = null;
-  #isOutageAnnounced = false;
+  /** The reason of the event that reported the outage. The outage of an unused `local` node is not reported. */
+  #announced: Reason | null = null;
   #hasAnswered: boolean;
   /** Aborted during an outage. */
   #lost = new AbortController();
@@ -89,7 +92,7 @@ export class NodeMonitor {
 
   /** Inspects the containers of these stacks. A shutdown does not wait for the result. */
   observe(stacks: readonly string[]): Promise<ObservedIndex> {
-    return raceSignal(this.#scope.ctx.observer.observe(stacks.map(getProjectName)), this.#scope.stop);
+    return raceSignal(this.#scope.ctx.observer.observe(stacks), this.#scope.stop);
   }
 
   /** Returns null if the engine answers in time, and otherwise the error. */
@@ -121,25 +124,24 @@ export class NodeMonitor {
    * Marks the node's stacks as Unknown. It does so on every failure, because a fetch may add stacks during the outage.
    */
   reportError(error: unknown): void {
-    const { deps, revision, reporter, stop, node, isOnlyNode, owns } = this.#scope;
+    const { deps, ctx, revision, reporter, stop, node, isOnlyNode, owns } = this.#scope;
     if (stop.aborted) return;
     const fault = asFault(error, 'ENGINE_UNREACHABLE');
-    const isNew = this.#outage?.code !== fault.code;
     this.#outage = fault;
     this.#lost.abort();
     const stacks = revision.listManagedStacks().filter(owns);
     reportStackOutages(this.#scope, stacks, fault);
-    // `local` exists without being configured, so a controller that only manages other nodes needs no engine.
-    const isUnused =
-      node === LOCAL_NODE &&
-      !isOnlyNode &&
-      stacks.length === 0 &&
-      !listInventory(deps).some(({ stack }) => owns(stack));
-    const message = isOnlyNode ? fault.message : `node ${node}: ${fault.message}`;
-    if (isUnused) this.#fleetStatus.setOutage(node, null);
-    else if (!this.#isOutageAnnounced || (isNew && !isOnlyNode)) this.#fleetStatus.setOutage(node, message);
-    if (!isUnused && !this.#isOutageAnnounced) reporter.emit(FLEET, 'error', 'EngineUnreachable', deps.redact(message));
-    this.#isOutageAnnounced = !isUnused;
+    const reason = isEngineUnaccepted(fault.code) ? FAULT_REASONS[fault.code] : 'EngineUnreachable';
+    const isNamed = isOnlyNode || fault.message.includes(`node ${node}`);
+    const message = isNamed ? fault.message : `node ${node}: ${fault.message}`;
+    if (stacks.length === 0 && !listNodesInUse(ctx).includes(node)) {
+      this.#announced = null;
+      this.#fleetStatus.setOutage(node, null);
+    } else if (this.#announced !== reason) {
+      this.#announced = reason;
+      this.#fleetStatus.setOutage(node, { reason, message });
+      reporter.emit(FLEET, 'error', reason, deps.redact(message));
+    }
     this.#listener.onOutage();
   }
 
@@ -150,8 +152,8 @@ export class NodeMonitor {
     if (this.#outage) this.#lost = new AbortController();
     this.#outage = null;
     this.#hasAnswered = true;
-    if (this.#isOutageAnnounced) {
-      this.#isOutageAnnounced = false;
+    if (this.#announced) {
+      this.#announced = null;
       this.#fleetStatus.setOutage(node, null);
       const subject = isOnlyNode ? 'the engine' : `node ${node}`;
       reporter.emit(FLEET, 'info', 'EngineRecovered', `${subject} is reachable again`);

@@ -1,5 +1,5 @@
 // Holds the controllers of all nodes, and routes fleet-wide work to them.
-import { getNodeName, getProjectName } from '../core/state/stack-id.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import { closeAbandonedRuns } from '../operations/lifecycle/interrupted-runs.ts';
 import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
 import { isLocked } from '../state/leases.ts';
@@ -34,6 +34,10 @@ export class Nodes implements NodeStates {
 
   isReachable(node: string): boolean {
     return this.find(node)?.monitor.isReachable ?? false;
+  }
+
+  hasOutage(node: string): boolean {
+    return Boolean(this.find(node)?.monitor.outage);
   }
 
   isRecovering(stack: string): boolean {
@@ -88,8 +92,8 @@ export class Nodes implements NodeStates {
   #pruneFormerCopies(installed: string): void {
     const { deps, revision } = this.#scope;
     if (this.all.length === 1 || !revision.snapshot) return;
-    for (const { stack, project } of listUndeclared(revision.snapshot.fleet, listInventory(deps)))
-      if (project === getProjectName(installed))
-        void this.find(getNodeName(stack))?.resync.run(`${installed} is deployed`);
+    const removed = listUndeclared(revision.snapshot.fleet, listInventory(deps)).filter(({ prune }) => prune);
+    for (const node of new Set(removed.map(({ stack }) => getNodeName(stack))))
+      if (node !== getNodeName(installed)) void this.find(node)?.resync.run(`${installed} is deployed`);
   }
 }

@@ -1,7 +1,7 @@
 // Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
 import type { Applied } from '../core/state/applied.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
-import { planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
@@ -24,16 +24,16 @@ export class Pruner {
   }
 
   async prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
-    const { deps, ctx, queue, reporter, stop, abort, owns } = this.#scope;
+    const { deps, ctx, queue, reporter, stop, abort, node, owns } = this.#scope;
     const plan = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
-    const { guard, digest } = plan;
+    const guard = findNodeGuard(plan, node);
     const removable = plan.removable.filter(({ stack }) => owns(stack));
     if (guard !== null) {
-      const message = `${guard}; run \`windlass prune --confirm ${digest}\``;
+      const message = `${guard}; run \`windlass prune --confirm ${plan.digest}\``;
       for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });
       return;
     }
-    const { failures } = await uninstallUndeclared(ctx, removable, {
+    const { failures, kept } = await uninstallUndeclared(ctx, removable, {
       trigger,
       revision: snapshot.revision.commit,
       signal: abort,
@@ -45,6 +45,15 @@ export class Pruner {
         this.#deferToOtherWork(applied, trigger),
       onEvent: (event) => reporter.logEvent(event),
     });
+    for (const { predecessor, successor } of kept) {
+      const message = `kept until stack ${successor}, which replaces it, is deployed; run \`windlass prune ${predecessor.stack}\` to remove it now`;
+      // A successor that is merely on its way needs no attention.
+      if (
+        deps.store.conditions(successor).some(({ type, status }) => type === 'Ready' && status !== 'True') &&
+        !queue.isBusy(successor)
+      )
+        reporter.updateStatus(predecessor.stack, null, { kind: 'prune-guarded', message });
+    }
     // Another process is removing or changing the stack, so check again later.
     for (const [stack, { code }] of failures) if (code === 'LOCK_HELD') queue.addAfter(stack, RETRY_MS, trigger);
   }

@@ -11,6 +11,7 @@ export const RETRY_MS = 5_000;
 export interface NodeStates {
   /** False during an outage. If there are several nodes, it is also false until the node's first resync. */
   isReachable(node: string): boolean;
+  hasOutage(node: string): boolean;
 }
 
 export interface ControllerScope {

@@ -66,9 +66,7 @@ export class SinglePass {
         if (monitor.isReachable) await this.#runStep(() => backups.runIfDue(snapshot, name));
     });
     await this.#runStep(() => replication.runDue());
-    // Drills share one lease, so they cannot run on several nodes at once.
-    for (const node of nodes.all)
-      await this.#runOnNodes(({ scope }, snapshot) => drills.runDue(snapshot, [scope.node]), [node]);
+    await this.#runOnNodes(({ scope }, snapshot) => drills.runDue(snapshot, [scope.node]));
     await this.#runOnNodes((node) => node.collectGarbage());
   }
 
@@ -83,14 +81,11 @@ export class SinglePass {
     await this.#drain();
   }
 
-  async #runOnNodes(
-    step: (node: NodeController, snapshot: FleetSnapshot) => Promise<void>,
-    nodes = this.#parts.nodes.all,
-  ): Promise<void> {
+  async #runOnNodes(step: (node: NodeController, snapshot: FleetSnapshot) => Promise<void>): Promise<void> {
     const { snapshot } = this.#scope.revision;
     if (!snapshot) return;
     await this.#runStep(async () => {
-      const reachable = nodes.filter(({ monitor }) => monitor.isReachable);
+      const reachable = this.#listReachable();
       await Promise.all(reachable.map((node) => node.waitWhileReachable(node.track(step(node, snapshot)))));
     });
   }

@@ -10,8 +10,7 @@ export function reportStackOutages(scope: ControllerScope, stacks: readonly stri
   for (const name of stacks) {
     if (revision.snapshot?.fleet.broken.has(name) && !isInInventory(deps, name)) continue;
     const ready = deps.store.conditions(name).find((condition) => condition.type === 'Ready');
-    const isReported =
-      ready?.status === 'Unknown' && ready.reason === FAULT_REASONS[fault.code] && ready.revision === revision.commit;
+    const isReported = ready?.reason === FAULT_REASONS[fault.code] && ready.revision === revision.commit;
     if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault });
   }
 }

@@ -208,8 +208,8 @@ export class StackReconciler {
       evaluated.resolved.desired.digest,
       evaluated.attempt?.operation ?? 'deploy',
     );
-    const blocker = this.#parts.dependencyGate.findBlocker(name, evaluated.dependencies);
-    const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker?.stack);
+    const blocker = this.#parts.dependencyGate.findBlocker(evaluated);
+    const facts = collectStackFacts(deps, evaluated, revision.findHold(stack, run.restoring), blocker);
     const decision = decide(facts, CONTROLLER_POLICY);
     const grace = this.#partialHealer.trackStops(evaluated);
     if (decision.kind === 'skip') return reporter.updateStatus(name, evaluated, decision.outcome);

@@ -37,7 +37,7 @@ export class UnconfiguredNodes {
           reporter.updateStatus(name, null, { kind: 'invalid', diagnostics }, accepted.commit);
       }
       if (this.#reported.has(node)) continue;
-      this.#fleetStatus.setOutage(node, fault.message);
+      this.#fleetStatus.setOutage(node, { reason: 'EngineUnreachable', message: fault.message });
       reporter.emit(FLEET, 'error', 'EngineUnreachable', fault.message);
     }
     this.#reported = new Set(byNode.keys());

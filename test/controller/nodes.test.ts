@@ -1,6 +1,7 @@
 // The controller serves several nodes, and the outage of one affects no other.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { FLEET } from '../../src/controller/fleet-status.ts';
+import { Fault } from '../../src/core/fault.ts';
 import { compose, declare, NodeFleet, READY, UNKNOWN } from './node-fleet.ts';
 
 /** A deploy takes about 3 s of simulated time, and an outage is noticed after 10 s at the earliest. */
@@ -151,4 +152,45 @@ it('costs one engine call per node in a resync that changes nothing, however man
   // `info` is the reachability probe, which runs on its own timer.
   const calls = worlds.map((world) => world.calls.map(({ method }) => method).filter((method) => method !== 'info'));
   expect(calls).toEqual([['observe'], ['observe'], ['observe']]);
+});
+
+it('stalls the stacks of a node with another engine, and resumes them once it is accepted', async () => {
+  await fleet.start();
+  await fleet.until(ALL_READY);
+  fleet.faults.set('attic', new Fault('ENGINE_CHANGED', 'node attic has another engine'));
+  await fleet.until({ ...ALL_READY, 'blog@attic': 'False EngineChanged', [FLEET]: 'Unknown EngineChanged' });
+  fleet.faults.clear();
+  await fleet.until(ALL_READY, 10_000);
+  expect(fleet.listFleetEvents().map((event) => event.split(' ')[0])).toEqual(['EngineChanged', 'EngineRecovered']);
+});
+
+describe('the prune guard', () => {
+  const GUARDED = 'False PruneGuarded';
+  const start = async (files: Record<string, string>, ready: readonly string[]): Promise<void> => {
+    fleet.push(files);
+    await fleet.start();
+    await fleet.until({ ...ALL_READY, ...Object.fromEntries(ready.map((stack) => [stack, READY])) });
+  };
+
+  it('keeps the stacks of a small node that disappears from a large fleet, and blocks no other node', async () => {
+    const local = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
+    const files = Object.assign(declare('news', 'node: attic'), ...local.map((name) => declare(name, '')));
+    await start(files, [...local, 'news@attic']);
+    fleet.push({ ...remove('blog'), ...remove('news'), ...remove('a') });
+    await fleet.until({ 'blog@attic': GUARDED, 'news@attic': GUARDED, a: 'absent' });
+    expect(fleet.listProjects('attic')).toEqual(['blog', 'news']);
+  });
+
+  it('keeps a fleet with one stack per node that disappears at once', async () => {
+    await start({ 'README.md': '' }, []);
+    fleet.push({ ...remove('blog'), ...remove('shop'), ...remove('wiki') });
+    await fleet.until({ 'blog@attic': GUARDED, 'shop@cellar': GUARDED, wiki: GUARDED });
+  });
+
+  it('counts the copies of a stack as one', async () => {
+    const copies = ['proxy', 'proxy@attic', 'proxy@cellar'];
+    await start(declare('proxy', 'nodes: [local, attic, cellar]'), copies);
+    fleet.push(remove('proxy'));
+    await fleet.until(Object.fromEntries(copies.map((copy) => [copy, 'absent'])));
+  });
 });

@@ -1,36 +1,33 @@
 // Applies the order between the stacks of different nodes, which no single node's evaluation can see.
 import { Fault } from '../../core/fault.ts';
-import { type Dependency, listRequiredStacks } from '../../core/plan/dependencies.ts';
+import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listEarlierCopies } from '../../operations/reconcile/earlier-copies.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 
 /** Makes each copy of a stack follow the earlier ones, and refuses a stack that waits for a blocked one on another node. */
 export function linkAcrossNodes(
-  { deps: { store, state } }: OperationContext,
+  { deps }: OperationContext,
   { fleet }: FleetSnapshot,
   evaluations: readonly StackEvaluation[],
   unreachable: ReadonlyMap<string, Fault>,
   held: ReadonlyMap<string, Hold>,
 ): readonly StackEvaluation[] {
   const isUnreachable = (name: string): boolean => unreachable.has(getNodeName(name));
-  const listEarlierCopies = (name: string): readonly Dependency[] => {
-    const previous = fleet.stacks.get(name)?.previousCopy;
-    if (!previous) return [];
-    // A held or unreachable copy delays no other, unless the new version may have broken it.
-    const hasFailed = store.attempt(previous) !== null || state.stack.rollbacks.get(previous) !== null;
-    const isSkipped = (isUnreachable(previous) || held.has(previous)) && !hasFailed;
-    return [...(isSkipped ? [] : [{ stack: previous, kind: 'earlier-copy' as const }]), ...listEarlierCopies(previous)];
-  };
+  const isInactive = (name: string): boolean => isUnreachable(name) || held.has(name);
   const isUpdate = (evaluation: StackEvaluation): evaluation is EvaluatedStack =>
     evaluation.kind === 'evaluated' && evaluation.diff.situation !== 'drift' && evaluation.diff.changes.length > 0;
   const linked = new Map(
     evaluations.map((evaluation): [string, StackEvaluation] => [
       evaluation.name,
       isUpdate(evaluation) && !evaluation.rolledBackFrom
-        ? { ...evaluation, dependencies: [...evaluation.dependencies, ...listEarlierCopies(evaluation.name)] }
+        ? {
+            ...evaluation,
+            dependencies: [...evaluation.dependencies, ...listEarlierCopies(deps, fleet, evaluation.name, isInactive)],
+          }
         : evaluation,
     ]),
   );

@@ -23,7 +23,7 @@ export type Outcome =
   | { readonly kind: 'progressing' }
   /** A running backup has stopped or paused services. */
   | { readonly kind: 'backing-up' }
-  | { readonly kind: 'waiting'; readonly provider: string }
+  | ({ readonly kind: 'waiting' } & UnreadyDependency)
   | { readonly kind: 'outside-window'; readonly nextOpenMs: number }
   | { readonly kind: 'prune-guarded'; readonly message: string }
   | { readonly kind: 'superseded' }
@@ -35,6 +35,12 @@ export type Outcome =
   | { readonly kind: 'failed'; readonly fault: FaultFacts; readonly gaveUpAfter?: number }
   /** The stack could not be observed, so its state is unknown and nothing was done. */
   | { readonly kind: 'unknown'; readonly fault: FaultFacts };
+
+export interface UnreadyDependency {
+  readonly provider: string;
+  /** Set if the provider is an earlier copy of the stack. `failure` is why it is not Ready, or '' while it deploys. */
+  readonly earlierCopy?: { readonly failure: string };
+}
 
 export interface HoldOutcome<Kind> {
   readonly kind: Kind;

@@ -92,6 +92,12 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ message }) => stall('PruneGuarded', message, 'interval'),
   }),
   ruleFor(['waiting'], {
+    description: 'a copy keeps its revision while an earlier copy fails at the new one',
+    when: ({ earlierCopy }) => Boolean(earlierCopy?.failure),
+    result: ({ provider, earlierCopy }) =>
+      wait('DependencyNotReady', `the rollout stopped at stack ${provider}: ${earlierCopy?.failure}`, 'interval'),
+  }),
+  ruleFor(['waiting'], {
     description: 'a stack waits for its dependency, which requeues it when ready',
     result: ({ provider }) => wait('DependencyNotReady', `waiting for stack ${provider}`, 'interval'),
   }),

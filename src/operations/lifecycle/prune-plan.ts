@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import { listUndeclared } from './inventory.ts';
 
 export interface PrunePlan {
@@ -12,6 +13,8 @@ export interface PrunePlan {
   readonly kept: readonly Applied[];
   /** Why the operator must confirm the prune, or null if it may run unattended. */
   readonly guard: string | null;
+  /** The nodes that exceed the prune limit, and why. If this is absent, `guard` applies to all nodes. */
+  readonly nodeGuards?: ReadonlyMap<string, string>;
   /** Identifies the list for `windlass prune --confirm`. */
   readonly digest: string;
 }
@@ -21,15 +24,50 @@ export function planPrune(fleet: LoadedFleet, applied: readonly Applied[], prune
   const undeclared = listUndeclared(fleet, applied);
   const removable = undeclared.filter((record) => record.prune);
   const kept = undeclared.filter((record) => !record.prune);
-  const allowed = Math.max(1, Math.floor(applied.length * pruneLimit));
   const error = fleet.diagnostics.find((diagnostic) => diagnostic.severity === 'error');
-  const guard = error
-    ? `cannot load the fleet: ${error.summary}`
-    : removable.length > allowed
-      ? `${removable.length} of ${applied.length} stacks were removed from git at once; pruning more than ${allowed} needs confirmation`
-      : null;
-  return { removable, kept, guard, digest: digestPruneList(removable) };
+  const nodeGuards = findExceededLimits(applied, removable, pruneLimit);
+  const guard = error ? `cannot load the fleet: ${error.summary}` : ([...nodeGuards.values()][0] ?? null);
+  return { removable, kept, guard, ...(error ? {} : { nodeGuards }), digest: digestPruneList(removable) };
 }
+
+/** Returns why the controller must not prune on this node. A guard on one node does not block the others. */
+export const findNodeGuard = ({ guard, nodeGuards }: PrunePlan, node: string): string | null =>
+  nodeGuards ? (nodeGuards.get(node) ?? null) : guard;
+
+/**
+ * The limit applies to each node, or a large fleet could lose a small node unnoticed. One stack per node is always
+ * allowed, unless those exceptions could add up to more than the limit of the whole fleet.
+ */
+function findExceededLimits(
+  applied: readonly Applied[],
+  removable: readonly Applied[],
+  limit: number,
+): ReadonlyMap<string, string> {
+  const describeExcess = (removed: number, total: number, place: string): string | null => {
+    const allowed = Math.max(1, Math.floor(total * limit));
+    return removed > allowed
+      ? `${removed} of ${total} stacks${place} were removed from git at once; pruning more than ${allowed} needs confirmation`
+      : null;
+  };
+  const guards = new Map<string, string>();
+  if (removable.length === 0) return guards;
+  const byNode = Map.groupBy(applied, ({ stack }) => getNodeName(stack));
+  const fleetGuard =
+    byNode.size > 1 ? describeExcess(countDeclarations(removable), countDeclarations(applied), '') : null;
+  for (const [node, { length: removed }] of Map.groupBy(removable, ({ stack }) => getNodeName(stack))) {
+    const total = byNode.get(node)?.length ?? 0;
+    const guard =
+      describeExcess(removed, total, byNode.size > 1 ? ` on node ${node}` : '') ??
+      (removed > total * limit ? fleetGuard : null);
+    if (guard) guards.set(node, guard);
+  }
+  return guards;
+}
+
+/** The copies of one stack count once. They have the same project name and the same folder in the repository. */
+const countDeclarations = (records: readonly Applied[]): number =>
+  new Set(records.map(({ stack, project, desired }) => `${project} ${desired.projectDir.split(`/${stack}/tree`)[1]}`))
+    .size;
 
 /**
  * Plans to prune the named stacks, even with `prune: false`. Throws USAGE for a declared stack and NOT_FOUND for an

@@ -23,7 +23,7 @@ export function decide(facts: StackFacts, policy: Policy): Decision {
     return { kind: 'wait', outcome: { kind: 'failed', fault, gaveUpAfter: oneShotFailures } };
   if (facts.isDrift) return decideHeal(facts, policy);
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
-    return { kind: 'wait', outcome: { kind: 'waiting', provider: facts.unreadyDependency } };
+    return { kind: 'wait', outcome: { kind: 'waiting', ...facts.unreadyDependency } };
   if (policy.obeysWindows) {
     const { open, nextOpenMs } = checkDeployWindows(facts.windows, facts.nowMs);
     if (!open) return { kind: 'wait', outcome: { kind: 'outside-window', nextOpenMs: nextOpenMs ?? 0 } };

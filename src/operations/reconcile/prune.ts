@@ -3,12 +3,13 @@
 import { asFault, type Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isInInventory, listInventory, listUndeclared } from '../lifecycle/inventory.ts';
-import { type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
+import { findNodeGuard, type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { Handover } from './handover.ts';
 import { findNodeHandovers } from './node-handover.ts';
@@ -42,8 +43,9 @@ export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied
 /** Lists the undeclared stacks, and those of them whose ports and container names a deploy may take over. */
 export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): OutgoingStacks {
   const inventory = listInventory(deps);
+  const plan = planPrune(fleet, inventory, deps.settings.pruneLimit);
   return {
-    pruned: listUnguarded(planPrune(fleet, inventory, deps.settings.pruneLimit)),
+    pruned: plan.removable.filter(({ stack }) => findNodeGuard(plan, getNodeName(stack)) === null),
     undeclared: listUndeclared(fleet, inventory),
   };
 }

@@ -3,7 +3,7 @@
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
-import type { FaultFacts } from '../../core/status/outcome.ts';
+import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
@@ -26,7 +26,7 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly oneShotFailures: number;
   /** The error of the last attempt, if a one-shot caused it. */
   readonly oneShotFault: FaultFacts | null;
-  readonly unreadyDependency: string | null;
+  readonly unreadyDependency: UnreadyDependency | null;
   /** The stack's own deploy windows, or else those of the settings. */
   readonly windows: readonly DeployWindow[];
 }
@@ -35,7 +35,7 @@ export function collectStackFacts(
   deps: Dependencies,
   evaluated: EvaluatedStack,
   hold: Hold | null,
-  unreadyDependency: string | null = null,
+  unreadyDependency: UnreadyDependency | null = null,
 ): StackFacts {
   const { stack, diff, attempt, snapshot, resolved } = evaluated;
   const isDrift = diff.situation === 'drift';

@@ -38,7 +38,7 @@ describe('decide', () => {
     ['no change', { needsWork: false, changes: 0, windows }, { kind: 'skip', outcome: { kind: 'in-sync' } }, 'same'],
     [
       'a hold, before all other gates',
-      { hold, windows, unreadyDependency: 'db' },
+      { hold, windows, unreadyDependency: { provider: 'db' } },
       { kind: 'skip', outcome: SUSPENDED },
       'same',
     ],
@@ -50,7 +50,7 @@ describe('decide', () => {
     ],
     [
       'drift, regardless of windows and dependencies',
-      { isDrift: true, windows, unreadyDependency: 'db' },
+      { isDrift: true, windows, unreadyDependency: { provider: 'db' } },
       HEAL,
       'same',
     ],
@@ -80,7 +80,7 @@ describe('decide', () => {
     ['an unfinished heal', { isDrift: true, hasAttempt: true, drift: 'off', healTimes: [NOON] }, HEAL, 'same'],
     [
       'an unready dependency, before windows',
-      { unreadyDependency: 'db', windows },
+      { unreadyDependency: { provider: 'db' }, windows },
       { kind: 'wait', outcome: { kind: 'waiting', provider: 'db' } },
       DEPLOY,
     ],

@@ -1,0 +1,23 @@
+// The order in which the copies of a stack take a new revision, for both the controller and `apply`.
+import type { Dependency } from '../../core/plan/dependencies.ts';
+import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/**
+ * Lists the copies that must be deployed before this one, first to last. `isInactive` selects those that are held or
+ * unreachable. They delay no other copy, unless the new revision may have broken them.
+ */
+export function listEarlierCopies(
+  { store, state }: Pick<Dependencies, 'store' | 'state'>,
+  fleet: LoadedFleet,
+  name: string,
+  isInactive: (copy: string) => boolean,
+): readonly Dependency[] {
+  const copies = fleet.copies?.get(name) ?? [];
+  const hasFailed = (copy: string): boolean =>
+    fleet.broken.has(copy) || store.attempt(copy) !== null || state.stack.rollbacks.get(copy) !== null;
+  return copies
+    .slice(0, Math.max(0, copies.indexOf(name)))
+    .filter((copy) => !isInactive(copy) || hasFailed(copy))
+    .map((stack) => ({ stack, kind: 'earlier-copy' }));
+}
