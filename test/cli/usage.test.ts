@@ -176,6 +176,18 @@ describe('completion', () => {
     expect(await complete('apply', 'pla')).toEqual([]);
   });
 
+  it('for bash completes the node of a stack, which bash treats as a word of its own', async () => {
+    const { out } = await windlass(null, ['completion', 'bash']);
+    const { stdout } = await run('bash', [
+      '-c',
+      `${out}
+      windlass() { printf '%s\\n' blog@attic shop@attic shop@local; }
+      COMP_WORDS=(windlass logs shop @ a) COMP_CWORD=4 COMP_LINE='windlass logs shop@a' COMP_POINT=20
+      _windlass windlass @a; echo "\${COMPREPLY[@]}"`,
+    ]);
+    expect(stdout).toBe('@attic\n');
+  });
+
   it.each(['bash', 'zsh', 'fish'])('for %s includes every command', async (shell) => {
     const { code, out } = await windlass(null, ['completion', shell]);
     expect(code).toBe(0);

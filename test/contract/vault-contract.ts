@@ -31,6 +31,13 @@ export function testVault(make: () => Harness): void {
     expect(await vault.find('smtp', ['stack/other'])).toBeNull();
   });
 
+  it('keeps the stacks of one name on different nodes apart', async () => {
+    const vault = harness.open();
+    await vault.put('smtp', 'stack/shop@attic', 'of attic');
+    expect(await vault.find('smtp', ['stack/shop', 'stack/shop@cellar', 'stack/shop@attic'])).toBe('of attic');
+    expect(await vault.list()).toMatchObject([{ key: 'smtp', scope: 'stack/shop@attic' }]);
+  });
+
   it('generates a secret only if it does not exist', async () => {
     const minted = await harness.open().mint('db/password', 'stack/shop', policy);
     expect(minted).toMatch(/^[A-Za-z0-9]{24}$/);

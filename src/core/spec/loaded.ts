@@ -136,6 +136,8 @@ export interface LoadedFleet {
   readonly layers: readonly (readonly string[])[];
   /** For each stack of a declaration with several nodes, broken or not, the IDs of all copies in order. */
   readonly copies?: ReadonlyMap<string, readonly string[]>;
+  /** The broken stacks that a change of the settings, without a commit, can make deployable by adding their node. */
+  readonly awaitingNode?: ReadonlyMap<string, LoadedStack>;
   /** The stack of the project in the repository's root folder, which `root` also addresses. */
   readonly rootStack?: string;
   /** Records that differ from `LoadInput.nameRecords`. The caller stores them for the next load. */

@@ -73,7 +73,13 @@ async function findCommitSigner(
 }
 
 function findChangedStacks(snapshot: FleetSnapshot, before: FleetSnapshot | null): readonly string[] {
-  const names = new Set([...snapshot.fleet.stacks.keys(), ...(before?.fleet.stacks.keys() ?? [])]);
+  // A stack on a node that is not configured yet is deployed later without another verification.
+  const names = new Set(
+    [snapshot, before].flatMap((source) => [
+      ...(source?.fleet.stacks.keys() ?? []),
+      ...(source?.fleet.awaitingNode?.keys() ?? []),
+    ]),
+  );
   const serializeStack = (source: FleetSnapshot, name: string): string => {
     // Compare the whole declaration. The render digest omits hooks and settings, and a hook can run any command.
     const {
@@ -82,7 +88,7 @@ function findChangedStacks(snapshot: FleetSnapshot, before: FleetSnapshot | null
       files: _files,
       warnings: _warnings,
       ...rest
-    } = source.fleet.stacks.get(name) ?? {};
+    } = source.fleet.stacks.get(name) ?? source.fleet.awaitingNode?.get(name) ?? {};
     return JSON.stringify(rest);
   };
   return [...names].filter(

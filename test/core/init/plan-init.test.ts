@@ -4,6 +4,7 @@ import { chooseDiscoverGlobs } from '../../../src/core/init/discover-globs.ts';
 import { planInit } from '../../../src/core/init/plan-init.ts';
 import { matchGlobs } from '../../../src/core/spec/glob.ts';
 import { checkText } from '../../../src/core/spec/validate/check-document.ts';
+import { loadFiles } from '../spec/load-files.ts';
 
 type Files = Record<string, string>;
 const WEB = 'services:\n  web: { image: nginx }\n';
@@ -46,7 +47,7 @@ describe('discovery', () => {
       '.deploy/docker-compose.prod.yml': WEB,
       'swarm/stack.yml': WEB,
     });
-    expect(names).toEqual(['deploy', 'homelab', 'one', 'swarm', 'two']);
+    expect(names).toEqual(['deploy', 'homelab', 'one@a', 'swarm', 'two@a']);
     expect(written).toMatchObject({
       'fleet.yaml': { name: 'homelab', discover: ['.', '.deploy/', 'hosts/a/*/'], defaults: { adopt: true } },
       '.deploy/stack.yaml': { files: ['docker-compose.prod.yml'] },
@@ -137,7 +138,49 @@ it('asks for the key to a SOPS file and takes no name from its ciphertext', () =
   expect(missing).toEqual([{ stack: 'app', kind: 'key', name: 'app/.env', inOverlay: false }]);
 });
 
+describe('folders per host', () => {
+  const files = {
+    'hosts/attic/shop/compose.yaml': WEB,
+    'hosts/cellar/shop/compose.yaml': WEB,
+    'hosts/NAS.lan/compose.yaml': WEB,
+    'hosts/local/wiki/compose.yaml': WEB,
+    'hosts/common/logs/compose.yaml': WEB,
+    'servers/minecraft/compose.yaml': WEB,
+  };
+  const ids = ['logs', 'minecraft', 'naslan@nas-lan', 'shop@attic', 'shop@cellar', 'wiki'];
+
+  it('become nodes, on which equal names are no duplicates', () => {
+    const { names, nodes, duplicates, written } = init(files);
+    expect([names, duplicates]).toEqual([ids, []]);
+    expect(nodes.map(({ name }) => name)).toEqual(['attic', 'cellar', 'nas-lan']);
+    expect(Object.keys(written)).toEqual(['fleet.yaml']);
+    const { fleet } = loadFiles({ ...files, ...Object.fromEntries(planFiles(files)!.files) });
+    expect([...fleet.stacks.keys()]).toEqual(ids);
+  });
+
+  it('stay local in an existing fleet that names no node', () => {
+    const plan = planFiles({ 'hosts/attic/shop/compose.yaml': WEB, 'fleet.yaml': 'discover: [hosts/*/*/]' });
+    expect(plan?.report).toMatchObject({ stacks: [{ name: 'shop' }], nodes: [] });
+  });
+});
+
 describe('doco-cd', () => {
+  it('turns contexts and targets into nodes', () => {
+    const files = {
+      '.doco-cd.yaml': '{ name: shop, working_dir: app }\n---\n{ name: shop, working_dir: app, context: Edge.1 }',
+      '.doco-cd.prod.yaml': '{ name: shop, working_dir: app }',
+      'app/compose.yaml': WEB,
+    };
+    const { nodes, stacks } = init(files);
+    expect(nodes).toEqual([
+      { name: 'edge-1', context: 'Edge.1' },
+      { name: 'prod', context: null },
+    ]);
+    expect(stacks.map(({ suspended }) => suspended)).toEqual([null, null, null]);
+    const { fleet } = loadFiles({ ...files, ...Object.fromEntries(planFiles(files)!.files) });
+    expect([...fleet.stacks.keys()]).toEqual(['shop', 'shop@edge-1', 'shop@prod']);
+  });
+
   it('imports deployments and reports what it cannot carry over', () => {
     const { written, unsupported, reasons } = init({
       '.doco-cd.yml': `name: shop

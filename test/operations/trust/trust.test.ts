@@ -1564,6 +1564,9 @@ describe('a deploy that needs signatures', () => {
         fleet.commit({ 'stacks/bank.yaml': `${bank}${line}\n` }, 'not his', 'bert');
         expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert.* bank/);
       }
+      // Configuring the node later would deploy this stack without another verification.
+      fleet.commit({ 'stacks/bank.yaml': bank, 'stacks/safe.yaml': `${bank}node: barn\n` }, 'elsewhere', 'bert');
+      expect(await verdict(fleet)).toMatch(/^not-a-deployer: .*bert.* safe@barn/);
     });
 
     it('`trace` identifies the signer of a commit by key', async () => {

@@ -65,7 +65,13 @@ export function assembleFleet(ctx: LoadContext, candidates: readonly Candidate[]
       },
     ]);
   }
+  const awaitingNode = new Map(
+    candidates.flatMap(({ name, stack, nodeStatus }) =>
+      stack && nodeStatus === 'unconfigured' ? [[name, stack] as const] : [],
+    ),
+  );
   return {
+    ...(awaitingNode.size > 0 ? { awaitingNode } : {}),
     commit: ctx.input.listing.commit,
     stacks,
     broken,

@@ -34,6 +34,7 @@ export interface Declaration extends Site, NodeSelection {
 /** A declared stack after validation. It is broken if it has errors. */
 export interface Candidate extends Pick<Declaration, 'name' | 'isNameCertain' | 'place' | 'document' | 'diagnostics'> {
   readonly stack: LoadedStack | null;
+  readonly nodeStatus?: NodeSelection['nodeStatus'];
 }
 
 /** Returns one declaration per node, or nothing if there is neither a document nor a project. */

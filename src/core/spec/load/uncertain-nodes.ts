@@ -15,7 +15,12 @@ export function claimDeployedStacks(ctx: LoadContext, declarations: readonly Dec
     if (nodeStatus === 'certain') return [declaration];
     const claimed = (ctx.input.deployed ?? [])
       .filter((stack) => !taken.has(stack.name) && couldBe(declaration, stack))
-      .map((stack) => ({ ...declaration, name: stack.name, node: getNodeName(stack.name) }));
+      .map((stack) => ({
+        ...declaration,
+        name: stack.name,
+        node: getNodeName(stack.name),
+        nodeStatus: 'guessed' as const,
+      }));
     for (const stack of claimed) taken.add(stack.name);
     const isWrongGuess = nodeStatus === 'guessed' && claimed.length > 0 && (certain.has(name) || !ctx.isDeployed(name));
     return isWrongGuess ? claimed : [declaration, ...claimed];
