@@ -37,9 +37,6 @@ export interface DataHost {
   compareFiles(first: string, second: string): Promise<void>;
 }
 
-/** Returns the host whose calls `signal` cancels. */
-export type OpenDataHost = (signal: AbortSignal) => Promise<DataHost>;
-
 /** Returns the mount points in the text of /proc/self/mountinfo. */
 export const parseMountPoints = (table: string): readonly string[] =>
   table

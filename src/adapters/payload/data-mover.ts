@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { type DataLocation, type DataMover, describeLocation, type OnCopyProgress } from '../../ports/data-mover.ts';
-import type { DataHost, OpenDataHost } from './data-host.ts';
+import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
 import { isDenied } from './local-data-host.ts';
 import { TarMeter } from './tar-validation.ts';
@@ -11,7 +11,7 @@ import type { PayloadLocation, PayloadTransport } from './transports/transport.t
 import type { Volumes } from './volumes.ts';
 
 export interface DataMoverOptions {
-  readonly openHost: OpenDataHost;
+  readonly host: DataHost;
   readonly volumes: Volumes;
   /** The transports that preserve all metadata, in order of preference. */
   readonly transports: readonly PayloadTransport[];
@@ -36,11 +36,11 @@ const isSameTree = (first: TreeMeasure, second: TreeMeasure): boolean =>
   first.plainDigest === second.plainDigest || first.summary.fingerprint?.exact === second.summary.fingerprint?.exact;
 
 export function openDataMover(options: DataMoverOptions): DataMover {
-  const { openHost, volumes, transports, folderTransports, helper } = options;
+  const { host, volumes, transports, folderTransports, helper } = options;
 
   async function locate(location: DataLocation, signal: AbortSignal): Promise<PayloadLocation> {
     if (location.kind !== 'volume')
-      return { kind: 'folder', path: await resolvePath(await openHost(signal), location.path, location.within) };
+      return { kind: 'folder', path: await resolvePath(host, location.path, location.within) };
     const { name } = location;
     const volume = await volumes.find(name, signal);
     if (!volume) throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist`, { data: { volume: name } });
@@ -52,7 +52,6 @@ export function openDataMover(options: DataMoverOptions): DataMover {
   async function findHostPath(location: DataLocation, signal: AbortSignal): Promise<string | null> {
     const found = await locate(location, signal);
     if (found.kind !== 'volume') return found.path;
-    const host = await openHost(signal);
     if (!found.isAtMountpoint || !(await host.reachesVolumes())) return null;
     // The operator may have linked the volume's directory to another disk, where its contents must stay.
     const isLink = (await host.inspect(found.mountpoint))?.kind === 'link';
@@ -88,7 +87,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     const path = await findHostPath(location, signal);
     if (path !== null)
       try {
-        return await clearHostPath(await openHost(signal), location, path);
+        return await clearHostPath(host, location, path);
       } catch (error) {
         if (!isDenied(error) || location.kind === 'file') throw error;
       }
@@ -114,7 +113,7 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     onProgress?: OnCopyProgress,
   ): Promise<void> {
     const hostPath = await findHostPath(to, signal);
-    if (hostPath !== null) await (await openHost(signal)).ensureFolder(hostPath);
+    if (hostPath !== null) await host.ensureFolder(hostPath);
     const [source, target] = [await locate(from, signal), await locate(to, signal)];
     const reader = await selectTransport(from, source, signal);
     const writer = await selectTransport(to, target, signal);
@@ -135,7 +134,6 @@ export function openDataMover(options: DataMoverOptions): DataMover {
 
   async function copyFile(from: DataLocation, to: DataLocation, signal: AbortSignal): Promise<void> {
     const [source, target] = [await requireHostPath(from, signal), await requireHostPath(to, signal)];
-    const host = await openHost(signal);
     await host.ensureFolder(dirname(target));
     await host.copyFile(source, target);
     const [original, copy] = [await host.inspect(source), await host.inspect(target)];
@@ -150,7 +148,6 @@ export function openDataMover(options: DataMoverOptions): DataMover {
 
   return {
     async findMoveMethod(location, signal, options) {
-      const host = await openHost(signal);
       if (location.kind === 'volume') {
         const exists = (await volumes.find(location.name, signal)) !== null;
         if (
@@ -174,7 +171,6 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     async findContents(location, signal) {
       const path = await findHostPath(location, signal);
       if (path === null) return 'unknown';
-      const host = await openHost(signal);
       const stats = await host.inspect(path);
       if (stats === null) return 'missing';
       return stats.kind === 'directory' && (await host.isEmptyFolder(path)) ? 'empty' : 'filled';
@@ -182,17 +178,17 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     clearData,
     async removePath(location, signal) {
       await clearData(location, signal);
-      await (await openHost(signal)).remove(await requireHostPath(location, signal));
+      await host.remove(await requireHostPath(location, signal));
     },
     async renameData(from, to, signal) {
       const [source, target] = [await requireHostPath(from, signal), await requireHostPath(to, signal)];
-      return await (await openHost(signal)).rename(source, target);
+      return await host.rename(source, target);
     },
     hasSameData: async (first, second, signal) =>
       isSameTree(await measureTree(first, signal), await measureTree(second, signal)),
     async copyData(from, to, signal, onProgress) {
       const path = await findHostPath(from, signal);
-      const isFolder = path === null || (await (await openHost(signal)).inspect(path))?.kind === 'directory';
+      const isFolder = path === null || (await host.inspect(path))?.kind === 'directory';
       await (isFolder ? copyTree(from, to, signal, onProgress) : copyFile(from, to, signal));
     },
   };

@@ -5,7 +5,7 @@ import type { HelperContainers, HelperResult, HelperSession } from '../docker/he
 /** Where the commands find the node's root directory. */
 export const NODE_ROOT = '/node';
 
-const IDLE_MS = 3_000;
+const IDLE_MS = 10_000;
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 
 export class NodeRootSession {
@@ -13,6 +13,7 @@ export class NodeRootSession {
   #current: Promise<HelperSession> | null = null;
   /** After a lost connection, their last command may still be moving or deleting data on the node. */
   readonly #interrupted = new Set<HelperSession>();
+  readonly #remembered = new Map<string, string | null>();
   #running = 0;
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -29,6 +30,7 @@ export class NodeRootSession {
       return await (await opening).run({ command, signal, timeoutMs: COMMAND_TIMEOUT_MS });
     } catch (error) {
       if (this.#current === opening) this.#current = null;
+      this.#remembered.clear();
       const session = await opening.catch(() => null);
       if (session) this.#interrupted.add(session);
       // Only the removal of its container stops a command.
@@ -39,7 +41,15 @@ export class NodeRootSession {
     }
   }
 
+  /** Caches a fact about the engine or the helper image until the container is closed. */
+  async remember(key: string, read: () => Promise<string | null>): Promise<string | null> {
+    const value = this.#remembered.has(key) ? (this.#remembered.get(key) ?? null) : await read();
+    if (this.#current !== null) this.#remembered.set(key, value);
+    return value;
+  }
+
   close(): void {
+    this.#remembered.clear();
     clearTimeout(this.#idleTimer);
     this.#current?.then((session) => session.close()).catch(() => {});
     this.#current = null;

@@ -5,6 +5,7 @@ import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
+import type { DataMover } from '../../ports/data-mover.ts';
 import type {
   PayloadFacts,
   PayloadReading,
@@ -21,7 +22,7 @@ import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
 import { ProcessError, type Programs } from '../process/run.ts';
-import type { OpenDataHost } from './data-host.ts';
+import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { gatePrograms } from './gated-programs.ts';
@@ -110,7 +111,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
 
   const rootSession = node && new NodeRootSession(node.helpers);
   const mayTouchVolumes = isRoot && transports.includes(transportsByKind['host-path']);
-  const openHost: OpenDataHost = async (signal) =>
+  const openHost = async (signal: AbortSignal): Promise<DataHost> =>
     rootSession && !(await isShared())
       ? openRemoteDataHost(client, rootSession, signal)
       : openLocalDataHost({ client, programs, mayTouchVolumes }, signal);
@@ -408,26 +409,32 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return async () => (await openHost(AbortSignal.timeout(UNDO_TIMEOUT_MS))).remove(path);
   }
 
-  const mover = openDataMover({
-    openHost,
+  const moverOptions = {
     volumes,
     transports: transports.filter(({ kind }) => kind === 'host-path' || kind === 'helper-container'),
     folderTransports: unprivileged,
     helper: transports.includes(helper) ? helper : null,
-  });
-  /** Converts the system errors of a move to Faults. */
+  };
+  /** Runs one call of the mover, and converts its system errors to Faults. */
+  const withMover = <T>(signal: AbortSignal, work: (mover: DataMover) => Promise<T>): Promise<T> =>
+    withFaults(
+      openHost(signal).then((dataHost) => work(openDataMover({ ...moverOptions, host: dataHost }))),
+      signal,
+    );
   return {
     read: (source, readOptions) => read(source, readOptions),
     stage,
     measure,
     write,
-    findMoveMethod: (location, signal, volume) => withFaults(mover.findMoveMethod(location, signal, volume), signal),
-    findContents: (location, signal) => withFaults(mover.findContents(location, signal), signal),
-    clearData: (location, signal) => withFaults(mover.clearData(location, signal), signal),
-    removePath: (location, signal) => withFaults(mover.removePath(location, signal), signal),
-    renameData: (from, to, signal) => withFaults(mover.renameData(from, to, signal), signal),
-    hasSameData: (first, second, signal) => withFaults(mover.hasSameData(first, second, signal), signal),
-    copyData: (from, to, signal, onProgress) => withFaults(mover.copyData(from, to, signal, onProgress), signal),
+    findMoveMethod: (location, signal, volume) =>
+      withMover(signal, (mover) => mover.findMoveMethod(location, signal, volume)),
+    findContents: (location, signal) => withMover(signal, (mover) => mover.findContents(location, signal)),
+    clearData: (location, signal) => withMover(signal, (mover) => mover.clearData(location, signal)),
+    removePath: (location, signal) => withMover(signal, (mover) => mover.removePath(location, signal)),
+    renameData: (from, to, signal) => withMover(signal, (mover) => mover.renameData(from, to, signal)),
+    hasSameData: (first, second, signal) => withMover(signal, (mover) => mover.hasSameData(first, second, signal)),
+    copyData: (from, to, signal, onProgress) =>
+      withMover(signal, (mover) => mover.copyData(from, to, signal, onProgress)),
     createVolume: (volume, signal) => volumes.create(volume, signal),
     removeVolume,
     inspectVolume: (name, signal) => volumes.find(name, signal),

@@ -16,6 +16,7 @@ const MISSING = /: (?:No such file or directory|Not a directory)$/;
 interface Entry extends PathFacts {
   readonly device: string;
   readonly linkTarget: string;
+  readonly isEmpty: boolean;
 }
 
 /** `path` has no links. `entry` is null if it does not exist. */
@@ -26,7 +27,13 @@ interface ResolvedPath {
 
 const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '' && name !== '.');
 
+/**
+ * Each command costs several round trips while the services are down. The host therefore remembers what it has read
+ * until it changes something, and must not be used for longer than one step of an operation.
+ */
 export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, signal: AbortSignal): DataHost {
+  const knownEntries = new Map<string, Entry | null>();
+  let knownMountPoints: Promise<readonly string[]> | undefined;
   const tryRun = (...command: readonly string[]): Promise<HelperResult> => session.run(command, signal);
 
   async function run(...command: readonly string[]): Promise<string> {
@@ -35,24 +42,45 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     return result.stdout.toString();
   }
 
+  function mutate(...command: readonly string[]): Promise<string> {
+    knownEntries.clear();
+    return run(...command);
+  }
+
   /** Returns the entries up to the first path that is missing or a link, behind which the helper sees its own root. */
   async function inspectChain(paths: readonly string[]): Promise<readonly Entry[]> {
-    const format = '%p\\0%y %U %G %m %s %D\\0%l\\0';
-    const result = await tryRun('find', ...paths.map((path) => NODE_ROOT + path), '-maxdepth', '0', '-printf', format);
-    const fields = result.stdout.toString().split('\0');
     const entries: Entry[] = [];
-    for (const path of paths) {
-      const [name, numbers = '', linkTarget] = fields.splice(0, 3);
-      if (name !== NODE_ROOT + path || linkTarget === undefined) {
-        if (MISSING.test(result.stderr.split('\n')[0] ?? '')) break;
-        throw createCommandFault('find', result);
-      }
-      const [type = '', uid, gid, mode = '', size, device = ''] = numbers.split(' ');
-      const owner = { uid: Number(uid), gid: Number(gid), mode: Number.parseInt(mode, 8) };
-      entries.push({ kind: KINDS[type] ?? 'other', ...owner, sizeBytes: Number(size), device, linkTarget });
-      if (type === 'l') break;
+    for (const [index, path] of paths.entries()) {
+      if (!knownEntries.has(path)) await readChain(paths.slice(index));
+      const entry = knownEntries.get(path);
+      if (entry) entries.push(entry);
+      if (!entry || entry.kind === 'link') break;
     }
     return entries;
+  }
+
+  async function readChain(paths: readonly string[]): Promise<void> {
+    const format = (contents: string): string => `%p\\0%y %U %G %m %s %D ${contents}\\0%l\\0`;
+    const print = ['-maxdepth', '0', '-empty', '-printf', format('empty'), '-o', '-printf', format('filled')];
+    const result = await tryRun('find', ...paths.map((path) => NODE_ROOT + path), ...print);
+    const fields = result.stdout.toString().split('\0');
+    for (const path of paths) {
+      const [name, facts = '', linkTarget = ''] = fields.splice(0, 3);
+      if (name !== NODE_ROOT + path || fields.length === 0) {
+        if (!MISSING.test(result.stderr.split('\n')[0] ?? '')) throw createCommandFault('find', result);
+        return void knownEntries.set(path, null);
+      }
+      const [type = '', uid, gid, mode = '', size, device = '', contents] = facts.split(' ');
+      const numbers = { uid: Number(uid), gid: Number(gid), mode: Number.parseInt(mode, 8), sizeBytes: Number(size) };
+      knownEntries.set(path, {
+        kind: KINDS[type] ?? 'other',
+        ...numbers,
+        device,
+        linkTarget,
+        isEmpty: contents === 'empty',
+      });
+      if (type === 'l') return;
+    }
   }
 
   /** Follows links as the node's kernel would. */
@@ -86,8 +114,12 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     return parseMountPoints(table).flatMap((path) => (isWithin(path, NODE_ROOT) ? path.slice(NODE_ROOT.length) : []));
   }
 
+  const getMountPoints = (): Promise<readonly string[]> => (knownMountPoints ??= readMountPoints());
+
   /** Returns null if bind mounts cannot reach the engine's data root, as in some virtual machines. */
-  async function findVolumesFolder(): Promise<string | null> {
+  const findVolumesFolder = (): Promise<string | null> => session.remember('volumes', readVolumesFolder);
+
+  async function readVolumesFolder(): Promise<string | null> {
     const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
     if (!info.ID || !info.DockerRootDir) return null;
     const { stdout } = await tryRun('cat', await toHelperPath(join(info.DockerRootDir, 'engine-id'), true));
@@ -107,20 +139,16 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
 
   const ensureFolder: DataHost['ensureFolder'] = async (path, mode) => {
     const options = mode === undefined ? [] : [`--mode=${mode.toString(8)}`];
-    await run('mkdir', '--parents', ...options, await toHelperPath(path, true));
+    const { path: real, entry } = await resolve(path, true);
+    if (entry?.kind !== 'directory') await mutate('mkdir', '--parents', ...options, NODE_ROOT + real);
   };
 
   return {
     inspect: async (path) => (await resolve(path)).entry,
     findRealPath: (path) => resolve(path, true).then((found) => (found.entry ? found.path : null)),
-    async isEmptyFolder(path) {
-      const test = ['-maxdepth', '0', '-empty', '-printf', 'empty', '-o', '-printf', 'filled'];
-      const answer = await run('find', await toHelperPath(path), ...test);
-      if (answer !== 'empty' && answer !== 'filled') throw createTruncationFault('find');
-      return answer === 'empty';
-    },
+    isEmptyFolder: async (path) => (await resolve(path)).entry?.isEmpty === true,
     mayWrite: async () => true,
-    listMountPoints: async (path) => (await readMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
+    listMountPoints: async (path) => (await getMountPoints()).filter((mountPoint) => isWithin(mountPoint, path)),
     reachesVolumes: async () => (await findVolumesFolder().catch(ignoreMissingImage)) !== null,
     findDisk: (location) =>
       (location === 'volumes' ? findVolumesFolder().then(inspectDisk) : inspectDisk(location.folder)).catch(
@@ -128,19 +156,24 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       ),
     ensureFolder,
     async clearFolder(path) {
-      await run('find', await toHelperPath(path), '-mindepth', '1', '-maxdepth', '1', '-exec', 'rm', '-rf', '{}', '+');
+      const { path: real, entry } = await resolve(path);
+      if (!entry?.isEmpty)
+        await mutate('find', NODE_ROOT + real, '-mindepth', '1', '-maxdepth', '1', '-exec', 'rm', '-rf', '{}', '+');
     },
-    remove: async (path) => void (await run('rm', '-rf', await toHelperPath(path))),
+    remove: async (path) => void (await mutate('rm', '-rf', await toHelperPath(path))),
     async rename(source, target) {
       await ensureFolder(dirname(target));
       const [from, to, folder] = [await resolve(source), await resolve(target), await resolve(dirname(target), true)];
       // Where the kernel refuses a rename, `mv` copies and deletes, which is not atomic. Only newer versions can be told not to.
-      const mountPoints = (await readMountPoints()).toSorted((a, b) => b.length - a.length);
+      const mountPoints = (await getMountPoints()).toSorted((a, b) => b.length - a.length);
       const findMount = (path: string) => mountPoints.find((mountPoint) => isWithin(path, mountPoint));
       if (from.entry?.device !== folder.entry?.device || findMount(from.path) !== findMount(to.path)) return false;
-      const options = (await run('mv', '--help')).includes('--no-copy') ? ['--no-copy'] : [];
+      const options = (await session.remember('mv', () => run('mv', '--help')))?.includes('--no-copy')
+        ? ['--no-copy']
+        : [];
       // The rename must not reach the disk before the data, or before the directory that receives it.
       await run('sync', '-f', NODE_ROOT + folder.path);
+      knownEntries.clear();
       const moved = await tryRun('mv', ...options, '-T', NODE_ROOT + from.path, NODE_ROOT + to.path);
       if (
         /: (?:Invalid cross-device link|Device or resource busy|Permission denied|Operation not permitted)\n$/.test(
@@ -154,7 +187,7 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
     },
     async copyFile(source, target) {
       const copy = await toHelperPath(target);
-      await run('cp', '-a', '-T', await toHelperPath(source), copy);
+      await mutate('cp', '-a', '-T', await toHelperPath(source), copy);
       await run('sync', '-f', dirname(copy));
     },
     async compareFiles(first, second) {
