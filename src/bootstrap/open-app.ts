@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Flags, type OpenedApp, type RequiredResources, textFlag } from '../cli/command.ts';
+import { describeUnencrypted } from '../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import { UsageError } from '../core/usage-error.ts';
 import { createUnconfiguredSource, NO_SOURCE, NO_SOURCE_HELP } from '../operations/source/unconfigured-source.ts';
@@ -57,6 +58,9 @@ export async function openApp(
   }
   if (detached && (await readConfigFile(textFlag(flags, 'config'))) === null)
     deps = { ...deps, settings: { ...deps.settings, acceptsAnyNode: true } };
+  // A plain address of `local` is usually a socket proxy on this host, so only `nodes` and `doctor` mention it.
+  for (const [node, { isUnencrypted }] of deps.nodeConnections ?? [])
+    if (checksPaths && isUnencrypted && node !== LOCAL_NODE) warn(`warning: ${describeUnencrypted(node)}`);
   if (checksPaths)
     await deps.checkSharedPaths().catch(async (error: { code?: string }) => {
       // The command reports an unreachable engine itself, and the check runs again before the first deploy.

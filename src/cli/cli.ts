@@ -121,6 +121,8 @@ function routeCommand(argv: readonly string[]): Route {
   if (firstMatch) {
     const command = group.find((candidate) => candidate.path[1] === second);
     if (command) return { kind: 'run', command, rest: omitIndexes(argv, indexes.slice(0, 2)) };
+    const fallback = second === undefined && !wantsHelp ? group.find(({ isDefault }) => isDefault) : undefined;
+    if (fallback) return { kind: 'run', command: fallback, rest: omitIndexes(argv, indexes.slice(0, 1)) };
     if (second === undefined)
       return { kind: 'help', text: formatGroupHelp(first, group), code: wantsHelp ? EXIT.done : EXIT.usage };
     const subcommands = group.map((candidate) => candidate.path[1] ?? '');

@@ -78,6 +78,8 @@ export interface Command {
   readonly path: readonly string[];
   /** Other names of a command that has no subcommand. */
   readonly aliases?: readonly string[];
+  /** Set for the subcommand that runs if the command is given without one. */
+  readonly isDefault?: boolean;
   /** The line in the command list, at most 60 characters. */
   readonly summary: string;
   /** A paragraph shown only in the command's own help. */

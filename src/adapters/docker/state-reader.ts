@@ -19,6 +19,7 @@ import {
   toObservedNetwork,
   toObservedVolume,
 } from './api/objects.ts';
+import { passGate } from './api/with-engine.ts';
 import type { ContainerCache } from './container-cache.ts';
 import { findPortsWithoutListener } from './port-listeners.ts';
 
@@ -73,7 +74,8 @@ export function createStateReader(
     const list = <T>(listPath: string, query?: ApiRequest['query']) =>
       client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
     const [engine, containers, networks, volumes, images] = await awaitAll([
-      identity ?? identify(signal),
+      // The gate has already asked, and knows when the engine was replaced.
+      client.host.gate ? passGate(client.host.gate, signal) : (identity ?? identify(signal)),
       list<readonly ApiContainer[]>('/containers/json', { all: 1 }),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),

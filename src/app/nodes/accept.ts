@@ -5,6 +5,7 @@ import { getConnection, listTwins, recordEngine } from '../../operations/nodes/e
 import type { EngineIdentity } from '../../ports/node-connection.ts';
 import type { ConfirmedCall } from '../call.ts';
 import { inspectNode } from './list.ts';
+import { requireNode } from './node-fault.ts';
 
 export interface EngineAcceptance {
   readonly node: string;
@@ -28,6 +29,7 @@ export async function acceptEngine(
   call: ConfirmedCall<EngineAcceptance>,
 ): Promise<EngineAcceptance> {
   const { deps } = ctx;
+  requireNode(ctx, node);
   const connection = getConnection(deps, node);
   const engine = await connection.identify();
   const projects = await connection.listProjects();

@@ -1,5 +1,6 @@
 // Reports the state of each node.
 import { asFault, type FaultCode } from '../../core/fault.ts';
+import { describeUnencrypted } from '../../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -27,9 +28,6 @@ const STATES: Partial<Record<FaultCode, NodeStatus['state']>> = {
   ENGINE_DUPLICATE: 'EngineDuplicate',
   NODE_UNKNOWN: 'NotConfigured',
 };
-
-export const describeUnencrypted = (node: string): string =>
-  `node ${node} uses TCP without TLS: secrets travel unencrypted, and anyone who can reach the port controls the host`;
 
 /**
  * Contacts the nodes in parallel. Also lists the nodes that have stacks but are no longer in the settings. An unused

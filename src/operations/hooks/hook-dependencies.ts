@@ -17,6 +17,8 @@ import { createStackResolver as stackRefs } from '../../refs/stack.ts';
 import type { OperationContext } from '../context.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
 import { listInventory } from '../lifecycle/inventory.ts';
+import { getNodeFacts } from '../nodes/node-facts.ts';
+import { listNodesInUse } from '../nodes/nodes-in-use.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
@@ -153,11 +155,11 @@ export function createHookDeps(
     refs: createRefs({
       hook: resolveHookRef,
       node: createNodeResolver(async () => {
-        const facts = settings.nodes[stack.node] ?? {};
+        const facts = getNodeFacts(ctx.deps, stack.node);
         return facts.hostname ? facts : { ...facts, hostname: (await runtime.info()).name };
       }),
       cluster: createClusterResolver(() => ({
-        'node-count': Math.max(1, Object.keys(settings.nodes).length),
+        'node-count': new Set([...listNodesInUse(ctx), stack.node]).size,
         'leader-ip': settings.nodes['local']?.ip ?? '',
       })),
       dns: createDnsResolver((name, kind) => net.lookup(name, kind)),

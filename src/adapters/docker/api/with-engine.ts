@@ -1,6 +1,7 @@
 // Runs a program that connects to the engine by itself under the same rules as an API call.
+import type { EngineIdentity } from '../../../ports/node-connection.ts';
 import { raceAbort, toAbortFault } from './client.ts';
-import { createUnreachableFault, type EngineHost } from './endpoint.ts';
+import { createUnreachableFault, type EngineGate, type EngineHost } from './endpoint.ts';
 
 /** Waits for the connection, and aborts the signal of `work` if the link goes silent. */
 export async function withEngine<T>(
@@ -10,12 +11,7 @@ export async function withEngine<T>(
 ): Promise<T> {
   const { gate } = host;
   if (!gate) return await work(signal);
-  try {
-    signal.throwIfAborted();
-    await raceAbort(gate.pass(), signal);
-  } catch (error) {
-    throw signal.aborted ? toAbortFault(signal) : error;
-  }
+  await passGate(gate, signal);
   const lost = new AbortController();
   const unsubscribe = gate.onLoss(() => lost.abort(createUnreachableFault(host, 'the host stopped answering')));
   try {
@@ -26,5 +22,15 @@ export async function withEngine<T>(
     throw error;
   } finally {
     unsubscribe();
+  }
+}
+
+/** Other callers share the attempt to connect, so `signal` ends only the wait for it. */
+export async function passGate(gate: EngineGate, signal: AbortSignal | undefined): Promise<EngineIdentity> {
+  try {
+    signal?.throwIfAborted();
+    return await (signal ? raceAbort(gate.pass(), signal) : gate.pass());
+  } catch (error) {
+    throw signal?.aborted ? toAbortFault(signal) : error;
   }
 }

@@ -1,9 +1,10 @@
 // Checks the engine of each node in use. The nodes are contacted in parallel, so those that are down delay it only once.
+
+import { describeUnencrypted } from '../../../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
-import { describeUnencrypted } from '../../nodes/list.ts';
 import { type CheckResult, toFailedCheck } from './check-result.ts';
 
 export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {

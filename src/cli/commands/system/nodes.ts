@@ -7,11 +7,12 @@ import { EXIT } from '../../exit-codes.ts';
 import { formatAcceptance, formatNodes } from '../../views/nodes.ts';
 
 export const list: Command = {
-  path: ['nodes'],
+  path: ['nodes', 'list'],
+  isDefault: true,
   summary: 'show the nodes and their engines',
-  details: 'Contacts every node in use. Exits with 1 if one of them is not Ready.',
+  details: 'Contacts every node in use, and exits with 1 if one is not Ready. `windlass nodes` does the same.',
   usage: '',
-  example: 'windlass nodes',
+  example: 'windlass nodes list -o json',
   arity: [0, 0],
   async run({ io, json, openApp }) {
     const nodes = await (await openApp('state')).nodes.list();
