@@ -12,6 +12,7 @@ import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { listTrackedPaths } from '../operations/mounted-files/tracked-paths.ts';
 import { verifyEngine } from '../operations/nodes/engine-identity.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
 import { State } from '../state/state.ts';
@@ -48,8 +49,11 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
   const store = openStore({ directory: stateDir });
   const state = new State(store);
   const overlay = options.overlay === undefined ? storedOverlay(state) : options.overlay;
-  const nodes: OpenNodes = openNodes(options, { state: stateDir, overlay }, clock, (node, engine) =>
-    verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
+  const nodes: OpenNodes = openNodes(
+    options,
+    { state: stateDir, overlay, listTrackedPaths: (node) => listTrackedPaths(store, state, stateDir, node) },
+    clock,
+    (node, engine) => verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
   );
   const isLocalSocket = nodes.connections.get('local')?.address.startsWith('unix://');
   const {

@@ -7,6 +7,8 @@ import { HelperImage } from '../adapters/docker/helper/helper-image.ts';
 import { LocalHostFiles } from '../adapters/files/host-files.ts';
 import { localPlaintextFiles } from '../adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../adapters/files/project-folder.ts';
+import { RemoteNode } from '../adapters/files/remote/remote-node.ts';
+import { routeFilePorts } from '../adapters/files/remote/route-ports.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run } from '../adapters/process/run.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
@@ -19,14 +21,23 @@ const LIMITS = { deadlineMs: 30_000, maxBytes: 4 * 1024 * 1024, maxSockets: 8 };
 export interface NodeFiles {
   readonly ports: Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles' | 'sharesFileSystem'>;
   readonly helpers: HelperContainers;
+  /** Makes the next check for drift read the node's files again. */
+  discardSnapshot(): void;
   close(): Promise<void>;
+}
+
+export interface NodeDirectories {
+  readonly state: string;
+  readonly overlay: string | null;
+  /** The absolute paths that Windlass wrote on a node. One call to a remote node inspects them all. */
+  readonly listTrackedPaths?: (node: string) => readonly string[];
 }
 
 export function openNodeFiles(
   node: string,
   host: EngineHost,
   options: DependencyOptions,
-  { state: stateDir, overlay }: { readonly state: string; readonly overlay: string | null },
+  { state: stateDir, overlay, listTrackedPaths }: NodeDirectories,
 ): NodeFiles {
   const client = openApiClient(host, LIMITS, (text) => redactor.redact(text));
   const image = new HelperImage({ client, run, node, configured: options.engines?.[node]?.helperImage ?? null });
@@ -40,10 +51,16 @@ export function openNodeFiles(
       ...(options.secrets?.directory ? [options.secrets.directory] : []),
     ]),
   };
+  const remote = new RemoteNode({ node, helpers, stateDir, listTracked: () => listTrackedPaths?.(node) ?? [] });
   return {
-    ports: { ...local, sharesFileSystem: () => probe.isShared() },
+    discardSnapshot: () => remote.snapshot.discard(),
+    ports: {
+      ...routeFilePorts(local, remote, (access) => probe.isSharedFor(access)),
+      sharesFileSystem: () => probe.isShared(),
+    },
     helpers,
     async close() {
+      await remote.close();
       client.close();
     },
   };

@@ -10,7 +10,7 @@ import { run, spawnStream } from '../adapters/process/run.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodePorts } from '../ports/node.ts';
 import { OWNER } from './lease-owner.ts';
-import { openNodeFiles } from './node-files.ts';
+import { type NodeDirectories, openNodeFiles } from './node-files.ts';
 import type { DependencyOptions } from './options.ts';
 
 export interface OpenNode {
@@ -24,7 +24,7 @@ export function openNode(
   name: string,
   host: EngineHost,
   options: DependencyOptions,
-  directories: { readonly state: string; readonly overlay: string | null },
+  directories: NodeDirectories,
   clock: Clock,
 ): OpenNode {
   const engine = openDockerEngine({
@@ -42,7 +42,15 @@ export function openNode(
   const checkSharedPaths = createSharedPathCheck(host, directories);
   return {
     ports: {
-      engine: { ...engine, up: (input) => checkSharedPaths().then(() => engine.up(input)) },
+      engine: {
+        ...engine,
+        observe(options) {
+          // A pass starts with an observation, and must not judge the files by the previous pass's snapshot.
+          nodeFiles.discardSnapshot();
+          return engine.observe(options);
+        },
+        up: (input) => checkSharedPaths().then(() => engine.up(input)),
+      },
       jobs,
       payloads,
       ...nodeFiles.ports,

@@ -8,6 +8,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { EngineIdentity, NodeConnection } from '../ports/node-connection.ts';
 import { type OpenNode, openNode } from './node.ts';
+import type { NodeDirectories } from './node-files.ts';
 import type { DependencyOptions } from './options.ts';
 
 export interface OpenNodes {
@@ -20,7 +21,7 @@ export interface OpenNodes {
 /** Every call to a node's engine waits for `verifyEngine`, which throws to refuse that engine. */
 export function openNodes(
   options: DependencyOptions,
-  directories: { readonly state: string; readonly overlay: string | null },
+  directories: NodeDirectories,
   clock: Clock,
   verifyEngine: (node: string, identity: EngineIdentity) => Promise<void>,
 ): OpenNodes {

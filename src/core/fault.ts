@@ -79,6 +79,10 @@ export const FAULTS = {
     retry: 'retry',
     help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the directory with a .keep file in it',
   },
+  MOUNT_NOT_ON_NODE: {
+    retry: 'retry',
+    help: 'copy it to that path on the node, or create an empty folder there to start without it; or commit it, encrypted with SOPS if it is secret',
+  },
   OVERLAY_CONFLICT: {
     retry: 'manual',
     help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',

@@ -27,18 +27,31 @@ export interface HostEntry {
   blobId(): Promise<string | null>;
 }
 
-/** Paths are absolute. Every method throws HOST_FILE_UNREADABLE when it cannot find the answer. */
-export interface HostFiles {
-  /** A directory laid out like the repository, typically the old checkout. */
-  readonly overlay: string | null;
-  /** The directories that `read` may access, including the overlay. */
-  readonly allowedDirectories: readonly string[];
+export interface StatOptions {
+  /** Allows a remote node's answer from the start of the current pass, which needs no call of its own. */
+  readonly mayBeStale?: boolean;
+  /** The file is read on the controller, wherever the stack runs. */
+  readonly isControllers?: boolean;
+}
+
+/** Paths are absolute. Every method throws HOST_FILE_UNREADABLE, or the engine's error, when it cannot find the answer. */
+export interface HostPaths {
   /** Follows links. Null means only that the path does not exist. */
-  stat(path: string): Promise<HostFileStat | null>;
-  /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
-  read(path: string, maxBytes: number): Promise<Uint8Array>;
+  stat(path: string, options?: StatOptions): Promise<HostFileStat | null>;
   /** Like `stat`, but a dangling link at or above the path throws OVERLAY_UNAVAILABLE: its disk may be unmounted. */
   inspect(path: string): Promise<MountSourceInfo | null>;
   /** Lazily lists the path and everything below it except `.git`. Links below the path are not followed. */
   walk(path: string): AsyncIterable<HostEntry>;
+}
+
+/** The allowed directories are the controller's. Every other path is the node's. */
+export interface HostFiles extends HostPaths {
+  /** A directory laid out like the repository, typically the old checkout. */
+  readonly overlay: string | null;
+  /** The directories that `read` may access, including the overlay. */
+  readonly allowedDirectories: readonly string[];
+  /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
+  read(path: string, maxBytes: number): Promise<Uint8Array>;
+  /** Gives access to any path on either host. Null or absent if the node shares the controller's file system. */
+  getSides?(): Promise<{ readonly controller: HostPaths; readonly node: HostPaths } | null>;
 }

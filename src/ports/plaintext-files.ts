@@ -15,8 +15,11 @@ export interface PlaintextFiles {
   protect(directory: string): Promise<void>;
   /** Writes the file durably. Only the owner can enter `directory`, but any user of a container can read the mounted file. */
   write(directory: string, file: PlaintextFile): Promise<void>;
-  /** Changes with the file's content or mode, and reveals neither. Null when there is no such file. */
-  fingerprint(path: string): Promise<string | null>;
+  /**
+   * Changes with the file's content or mode, and reveals neither. Null when there is no such file. With `expected`, a
+   * remote node may confirm it from the start of the current pass.
+   */
+  fingerprint(path: string, expected?: string | null): Promise<string | null>;
   /** Removes everything below `directory` except the files in `keep`, and the directory itself if `keep` is empty. */
   prune(directory: string, keep: readonly string[]): Promise<void>;
 }

@@ -6,6 +6,7 @@ import { getEngineAddress } from './api/endpoint.ts';
 import { BoundedLineSplitter } from './api/log-stream.ts';
 import { composeLabel } from './api/objects.ts';
 import type { CacheEvent, ContainerCache } from './container-cache.ts';
+import { FILES_HELPER, helperLabel } from './volume-owner.ts';
 
 interface ApiEvent {
   readonly Type?: string;
@@ -146,6 +147,8 @@ function processEvent(
   const action = apiEvent.Action ?? '';
   const id = apiEvent.Actor?.ID ?? '';
   const attributes = apiEvent.Actor?.Attributes ?? {};
+  // A pass starts such a container, so its events must not trigger the next pass.
+  if (attributes[helperLabel] === FILES_HELPER) return null;
   const atMs = apiEvent.timeNano === undefined ? nowMs() : Math.floor(apiEvent.timeNano / 1e6);
   const containerId = kind === 'container' ? id : kind === 'network' ? (attributes['container'] ?? '') : '';
   let project = attributes[composeLabel.project] ?? '';

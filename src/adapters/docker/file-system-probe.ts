@@ -47,8 +47,20 @@ export class FileSystemProbe {
     return result;
   }
 
-  /** The last result for the node `local`, or null if there is none. */
-  async readStored(): Promise<StoredResult | null> {
+  /**
+   * Commands such as `validate` work on a single host while its engine is down. Without a stored result, they may only
+   * read.
+   */
+  async isSharedFor(access: 'read' | 'write'): Promise<boolean> {
+    try {
+      return await this.isShared();
+    } catch (error) {
+      if (this.#options.isLocalNode && ((await this.#readStored())?.isShared ?? access === 'read')) return true;
+      throw error;
+    }
+  }
+
+  async #readStored(): Promise<StoredResult | null> {
     try {
       return JSON.parse(await readFile(join(this.#options.stateDir, RESULT_FILE), 'utf8')) as StoredResult;
     } catch {
@@ -58,7 +70,7 @@ export class FileSystemProbe {
 
   async #probeLocalNode(): Promise<boolean> {
     const { client, stateDir } = this.#options;
-    const [socket, stored] = await Promise.all([this.#identifySocket(), this.readStored()]);
+    const [socket, stored] = await Promise.all([this.#identifySocket(), this.#readStored()]);
     if (socket !== null && stored?.socket === socket && stored.isShared) return true;
     // A container that lacks the mount of its state directory gets PATH_NOT_SHARED, because it would lose its state.
     const isShared = (await this.#probe()) || (await isOwnContainerEngine(client));

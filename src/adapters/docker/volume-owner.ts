@@ -8,6 +8,8 @@ import type { ApiClient } from './api/client.ts';
 const MOUNT_POINT = 'windlass-volume';
 /** Marks helper containers, so that those left by a crash can be found. */
 export const helperLabel = LABELS.helper;
+/** The value of that label for a helper that only reaches a node's files. Observation and events ignore it. */
+export const FILES_HELPER = 'files';
 /** Records the host and process that created a helper container. */
 export const helperOwnerLabel = 'dev.windlass.helper-owner';
 

@@ -3,45 +3,68 @@ import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseLine } from '../../core/state/file-record.ts';
 import type { Files } from '../../ports/files.ts';
-import { getFileFingerprint, hasContent, hasMode } from './file-fingerprint.ts';
+import { getFileFingerprint, hasContent, hashFileAsBlob, hasMode } from './file-fingerprint.ts';
 import { isAccessDenied } from './folder-entries.ts';
+import type { EntryStats, HashBlob } from './folder-view.ts';
 
 const MAX_CACHE_ENTRIES = 100_000;
 
 type EditedInput = Parameters<Files['edited']>[0];
 
+export interface DriftReader {
+  /** Calls that are made at the same time share one round trip. */
+  readonly isBatched: boolean;
+  stat(path: string): EntryStats | undefined | Promise<EntryStats | undefined>;
+  isEmptyFolder(path: string): boolean | Promise<boolean>;
+  readonly hash: HashBlob;
+}
+
+const LOCAL_READER: DriftReader = {
+  isBatched: false,
+  stat: statIfExists,
+  isEmptyFolder: (path) => readdirSync(path).length === 0,
+  hash: hashFileAsBlob,
+};
+
 export class FileDrift {
   /** Files whose metadata differs from the record although their content does not, by path. */
   readonly #unedited = new Map<string, string>();
 
-  async findEditedMounts(input: EditedInput): Promise<readonly string[]> {
+  async findEditedMounts(input: EditedInput, reader = LOCAL_READER): Promise<readonly string[]> {
     const found: string[] = [];
     for (const mounted of input.mounted)
-      for (const path of listWrittenPaths(input, mounted)) {
-        if (!(await this.#isEdited(input, path))) continue;
-        found.push(mounted);
-        break;
-      }
+      if (await this.#isAnyEdited(input, listWrittenPaths(input, mounted), reader)) found.push(mounted);
     return found;
   }
 
-  async #isEdited({ directory, written, ownership }: EditedInput, relativePath: string): Promise<boolean> {
+  async #isAnyEdited(input: EditedInput, paths: readonly string[], reader: DriftReader): Promise<boolean> {
+    if (reader.isBatched)
+      return (await Promise.all(paths.map((path) => this.#isEdited(input, path, reader)))).includes(true);
+    for (const path of paths) if (await this.#isEdited(input, path, reader)) return true;
+    return false;
+  }
+
+  async #isEdited(
+    { directory, written, ownership }: EditedInput,
+    relativePath: string,
+    reader: DriftReader,
+  ): Promise<boolean> {
     const known = parseLine(written[relativePath]!);
     if (known.facts === '') return false;
     const path = join(directory, relativePath);
     try {
-      const stats = statIfExists(path);
+      const stats = await reader.stat(path);
       const fingerprint = stats && getFileFingerprint(stats);
       if (fingerprint === known.facts) return false;
       const { keepsEdits, mountFolder } = ownership?.(relativePath) ?? {};
       if (keepsEdits) {
         // A service cannot remove its own mount point, so only that is drift.
-        if (mountFolder !== undefined) return !stats && !statIfExists(join(directory, mountFolder));
-        return !stats || (stats.isDirectory() && readdirSync(path).length === 0);
+        if (mountFolder !== undefined) return !stats && !(await reader.stat(join(directory, mountFolder)));
+        return !stats || (stats.isDirectory() && (await reader.isEmptyFolder(path)));
       }
       if (!stats || !hasMode(stats, known.mode)) return true;
       if (this.#unedited.get(path) === `${known.oid} ${fingerprint}`) return false;
-      if (!(await hasContent(path, stats, known.oid, known))) return true;
+      if (!(await hasContent(path, stats, known.oid, known, reader.hash))) return true;
       if (this.#unedited.size >= MAX_CACHE_ENTRIES) this.#unedited.clear();
       this.#unedited.set(path, `${known.oid} ${fingerprint}`);
       return false;

@@ -1,32 +1,33 @@
 // Compares files on disk with their records. A file whose `lstat` fingerprint is unchanged does not need to be read.
 import { createHash } from 'node:crypto';
-import { type BigIntStats, constants } from 'node:fs';
+import { constants } from 'node:fs';
 import { open, readlink } from 'node:fs/promises';
 import type { KnownFile } from '../../core/state/file-record.ts';
 import type { FileToWrite } from '../../ports/files.ts';
+import type { EntryStats, HashBlob } from './folder-view.ts';
 
-export function formatFileRecord(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: BigIntStats): string {
+export function formatFileRecord(file: Pick<FileToWrite, 'mode' | 'oid'>, stats: EntryStats): string {
   return `${file.mode} ${file.oid} ${getFileFingerprint(stats)}`;
 }
 
 /** Includes ctime, which programs cannot set, to detect edits that preserve the size and mtime. */
-export function getFileFingerprint(stats: BigIntStats): string {
+export function getFileFingerprint(stats: EntryStats): string {
   return [stats.size, stats.ino, stats.mtimeNs, stats.ctimeNs].join(':');
 }
 
 /** Checks the file type and executable bit against a git mode. Containers may change the other permissions. */
-export function hasMode(stats: BigIntStats, mode: string): boolean {
+export function hasMode(stats: EntryStats, mode: string): boolean {
   if (mode === '120000') return stats.isSymbolicLink();
   return stats.isFile() && ((stats.mode & 0o100n) !== 0n) === (mode === '100755');
 }
 
 /** Checks the file type against a git mode, ignoring permissions. */
-export function hasKind(stats: BigIntStats, mode: string): boolean {
+export function hasKind(stats: EntryStats, mode: string): boolean {
   return mode === '120000' ? stats.isSymbolicLink() : stats.isFile();
 }
 
 /** No file written from git is larger. The limit stops a container from causing an unbounded read. */
-const MAX_READ_BYTES = 256n * 1024n * 1024n;
+export const MAX_READ_BYTES = 256n * 1024n * 1024n;
 
 /**
  * Checks whether the file has the content of blob `oid`, without following links. An unreadable file does not match. If
@@ -34,18 +35,19 @@ const MAX_READ_BYTES = 256n * 1024n * 1024n;
  */
 export async function hasContent(
   path: string,
-  stats: BigIntStats,
+  stats: EntryStats,
   oid: string,
   known: KnownFile | null,
+  hash: HashBlob = hashFileAsBlob,
 ): Promise<boolean> {
   if (known?.oid === oid && SIZE.test(known.facts) && !known.facts.startsWith(`${stats.size}:`)) return false;
-  return (await hashFileAsBlob(path, stats)) === oid;
+  return (await hash(path, stats)) === oid;
 }
 
 const SIZE = /^\d+:/;
 
 /** Returns the git blob ID, or null if the entry is too large, unreadable, or neither a file nor a link. */
-export async function hashFileAsBlob(path: string, stats: BigIntStats): Promise<string | null> {
+export async function hashFileAsBlob(path: string, stats: EntryStats): Promise<string | null> {
   if (stats.size > MAX_READ_BYTES) return null;
   if (stats.isSymbolicLink()) {
     const target = await readlink(path, 'buffer').catch(() => null);
@@ -70,7 +72,7 @@ export async function hashFileAsBlob(path: string, stats: BigIntStats): Promise<
   }
 }
 
-function hashBlob(sizeBytes: number, chunks: readonly Uint8Array[]): string {
+export function hashBlob(sizeBytes: number, chunks: readonly Uint8Array[]): string {
   const hash = createHash('sha1').update(`blob ${sizeBytes}\0`);
   for (const chunk of chunks) hash.update(chunk);
   return hash.digest('hex');

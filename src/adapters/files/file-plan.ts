@@ -1,21 +1,19 @@
 // Decides for each tracked file whether to keep it, write it or report a conflict, by comparing three versions:
 // the one that Windlass wrote, the one on disk and the one in git. Plans and deploys share this decision.
-import { type BigIntStats, existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
-import type { FilesInput, FileToWrite } from '../../ports/files.ts';
-import { formatFileRecord, getFileFingerprint, hashFileAsBlob, hasKind, hasMode } from './file-fingerprint.ts';
+import type { FileConflict, FilesInput, FileToWrite } from '../../ports/files.ts';
+import { formatFileRecord, getFileFingerprint, hasKind, hasMode } from './file-fingerprint.ts';
 import { isAccessDenied, STAGED_FILE_NAME } from './folder-entries.ts';
-import { findChangedFiles, inspectPaths, type PathState } from './inspect-paths.ts';
-import type { OpenFolder } from './open-folder.ts';
+import type { EntryStats, FolderView, PathState } from './folder-view.ts';
+import { findChangedFiles } from './inspect-paths.ts';
 import { keepsPermissions } from './permissions.ts';
+import { checkPath } from './tree-paths.ts';
 
 export interface PlannedWrite {
   readonly action: 'write';
   readonly file: FileToWrite;
   /** The file to replace. The write fails if it changes first, unless `force` is set. */
-  readonly existing: BigIntStats | null;
+  readonly existing: EntryStats | null;
   readonly force?: boolean;
   readonly modeOnly?: boolean;
   readonly savesCopy?: boolean;
@@ -28,21 +26,30 @@ export type PlannedFile =
   | { readonly action: 'keep'; readonly file: FileToWrite; readonly line: string }
   | { readonly action: 'conflict'; readonly file: FileToWrite; readonly obstacle: string; readonly reason: string };
 
-export function planFiles(
-  input: FilesInput,
-  onFolder?: (folder: OpenFolder) => Promise<void>,
-): Promise<readonly PlannedFile[]> {
-  return inspectPaths(input.directory, input.files, (file, state) => planFile(input, file, state), onFolder);
+interface PlanInput extends FilesInput {
+  readonly view: FolderView;
 }
 
-async function planFile(input: FilesInput, file: FileToWrite, state: PathState): Promise<PlannedFile> {
+export function planFiles(input: FilesInput, view: FolderView): Promise<readonly PlannedFile[]> {
+  const planInput = { ...input, view };
+  return view.inspect(input.files, (file, state) => planFile(planInput, file, state));
+}
+
+export async function listConflicts(input: FilesInput, view: FolderView): Promise<readonly FileConflict[]> {
+  for (const file of input.files) checkPath(file.path);
+  return (await planFiles(input, view)).flatMap((planned) =>
+    planned.action === 'conflict' ? [{ path: planned.file.path, detail: `${planned.obstacle} ${planned.reason}` }] : [],
+  );
+}
+
+async function planFile(input: PlanInput, file: FileToWrite, state: PathState): Promise<PlannedFile> {
   const known = parseLine(input.before[file.path] ?? '');
   const create: PlannedWrite = { action: 'write', file, existing: null };
   const planObstacle = (obstacle: string, reason: string): PlannedFile =>
     known.chosen === file.oid ? { ...create, obstacle } : keepOrConflict(file, known, obstacle, reason);
   switch (state.kind) {
     case 'missing':
-      return staysDeleted(input, file, known) ? keep(file, known) : create;
+      return (await staysDeleted(input, file, known)) ? keep(file, known) : create;
     case 'unreadable':
       return keepOrConflict(file, known, file.path, 'is in a folder that Windlass has no permission to read');
     case 'blocked':
@@ -55,7 +62,7 @@ async function planFile(input: FilesInput, file: FileToWrite, state: PathState):
       );
     case 'present':
       if (!state.stats.isDirectory()) return planExisting(input, file, known, state);
-      if (staysDeleted(input, file, known)) return keep(file, known);
+      if (await staysDeleted(input, file, known)) return keep(file, known);
       // The engine creates an empty folder in place of a missing mount source.
       if (await holdsOnlyRemovable(input, file.path, state.location)) return create;
       return planObstacle(file.path, 'is a non-empty folder, but git has a file at this path');
@@ -63,14 +70,14 @@ async function planFile(input: FilesInput, file: FileToWrite, state: PathState):
 }
 
 async function planExisting(
-  input: FilesInput,
+  input: PlanInput,
   file: FileToWrite,
   known: KnownFile,
   { stats, location }: Extract<PathState, { kind: 'present' }>,
 ): Promise<PlannedFile> {
   const force = known.chosen === file.oid || (isWrittenByWindlass(known) && !file.keepsEdits);
   const replace: PlannedWrite = { action: 'write', file, existing: stats, force };
-  const oid = known.facts === getFileFingerprint(stats) ? known.oid : await hashFileAsBlob(location, stats);
+  const oid = known.facts === getFileFingerprint(stats) ? known.oid : await input.view.hash(location, stats);
   if (oid === file.oid && hasKind(stats, file.mode))
     return hasMode(stats, file.mode) || keepsPermissions(file, known.mode)
       ? { action: 'keep', file, line: formatFileRecord(file, stats) }
@@ -102,21 +109,21 @@ function keepOrConflict(file: FileToWrite, known: KnownFile, obstacle: string, r
 }
 
 /** A new version in git brings a deleted file back, because that destroys nothing. */
-function staysDeleted({ directory }: FilesInput, file: FileToWrite, known: KnownFile): boolean {
+async function staysDeleted({ view }: PlanInput, file: FileToWrite, known: KnownFile): Promise<boolean> {
   if (file.mountFolder === undefined || known.facts === '' || known.pending.length > 0) return false;
-  return known.oid === file.oid && known.chosen !== file.oid && existsSync(join(directory, file.mountFolder));
+  return known.oid === file.oid && known.chosen !== file.oid && view.exists(file.mountFolder);
 }
 
 /** Whether the path is an unmodified file of the previous revision. */
-async function isRemovable({ directory, before }: FilesInput, path: string): Promise<boolean> {
+async function isRemovable({ view, before }: PlanInput, path: string): Promise<boolean> {
   const line = before[path];
   if (line === undefined || !isWrittenByWindlass(parseLine(line))) return false;
-  return (await findChangedFiles(directory, { [path]: line })).length === 0;
+  return (await findChangedFiles(view, { [path]: line })).length === 0;
 }
 
-async function holdsOnlyRemovable(input: FilesInput, path: string, location: string): Promise<boolean> {
+async function holdsOnlyRemovable(input: PlanInput, path: string, location: string): Promise<boolean> {
   try {
-    for (const entry of await readdir(location, { withFileTypes: true })) {
+    for (const entry of await input.view.list(location)) {
       const child = `${path}/${entry.name}`;
       const removable = entry.isDirectory()
         ? Object.keys(input.before).some((tracked) => tracked.startsWith(`${child}/`)) &&

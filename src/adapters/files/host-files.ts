@@ -1,10 +1,11 @@
 // The HostFiles port on the local file system.
-import { type BigIntStats, constants, type Dir } from 'node:fs';
+import { constants, type Dir } from 'node:fs';
 import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
+import type { EntryStats } from './folder-view.ts';
 import { readUpTo } from './read-up-to.ts';
 
 export class LocalHostFiles implements HostFiles {
@@ -18,11 +19,7 @@ export class LocalHostFiles implements HostFiles {
 
   async stat(path: string): Promise<HostFileStat | null> {
     const stats = await unlessMissing(path, stat(path, { bigint: true }));
-    if (stats === null) return null;
-    if (stats.isFile())
-      return { kind: 'file', fingerprint: [stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':') };
-    const kind = getFileKind(stats);
-    return { kind, fingerprint: kind };
+    return stats && toHostFileStat(stats);
   }
 
   async read(path: string, maxBytes: number): Promise<Uint8Array> {
@@ -78,7 +75,15 @@ export class LocalHostFiles implements HostFiles {
   }
 }
 
-function getFileKind(stats: BigIntStats): HostFileStat['kind'] {
+export function toHostFileStat(stats: EntryStats): HostFileStat {
+  const kind = getFileKind(stats);
+  return {
+    kind,
+    fingerprint: kind === 'file' ? [stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':') : kind,
+  };
+}
+
+export function getFileKind(stats: EntryStats): HostFileStat['kind'] {
   if (stats.isFile()) return 'file';
   return stats.isDirectory() ? 'directory' : 'other';
 }

@@ -1,19 +1,24 @@
 // Finds out what is at the paths of tracked files, without following links.
-import type { BigIntStats } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, Written } from '../../ports/files.ts';
 import { getFileFingerprint, hasContent, hashFileAsBlob, hasKind } from './file-fingerprint.ts';
 import { isAccessDenied, statEntry } from './folder-entries.ts';
+import type { FolderView, HashBlob, PathState } from './folder-view.ts';
 import { OpenFolder } from './open-folder.ts';
 import { getBaseName, getParentPath, groupByFolder } from './tree-paths.ts';
 
-export type PathState =
-  | { readonly kind: 'missing' }
-  | { readonly kind: 'unreadable' }
-  /** `obstacle` is a file or link where a parent folder should be. */
-  | { readonly kind: 'blocked'; readonly obstacle: string; readonly isLink: boolean }
-  /** `location` is valid only during the visit. */
-  | { readonly kind: 'present'; readonly stats: BigIntStats; readonly location: string };
+/** `onFolder` is called with each folder that holds inspected paths. */
+export function openLocalView(directory: string, onFolder?: (folder: OpenFolder) => Promise<void>): FolderView {
+  return {
+    inspect: (items, visit) => inspectPaths(directory, items, visit, onFolder),
+    hash: hashFileAsBlob,
+    exists: async (path) => existsSync(join(directory, path)),
+    list: (location) => readdir(location, { withFileTypes: true }),
+  };
+}
 
 export async function inspectPaths<Item extends { readonly path: string }, Result>(
   directory: string,
@@ -61,22 +66,25 @@ function errorToPathState(error: unknown): PathState {
   throw error;
 }
 
-export async function findChangedFiles(directory: string, written: Written): Promise<readonly ChangedFile[]> {
+export async function findChangedFiles(view: FolderView, written: Written): Promise<readonly ChangedFile[]> {
   const records = Object.entries(written).map(([path, line]) => ({ path, known: parseLine(line) }));
-  const changes = await inspectPaths(directory, records, async ({ path, known }, state) => {
-    const change = await classifyChange(known, state);
+  const changes = await view.inspect(records, async ({ path, known }, state) => {
+    const change = await classifyChange(known, state, view.hash);
     return change === null ? [] : [{ path, change }];
   });
   return changes.flat();
 }
 
-async function classifyChange(known: KnownFile, state: PathState): Promise<ChangedFile['change'] | null> {
+async function classifyChange(
+  known: KnownFile,
+  state: PathState,
+  hash: HashBlob,
+): Promise<ChangedFile['change'] | null> {
   if (state.kind === 'missing') return known.facts === '' ? null : 'deleted';
   if (state.kind === 'unreadable') return 'unreadable';
   if (state.kind === 'blocked' || !hasKind(state.stats, known.mode)) return 'replaced';
   const { location, stats } = state;
-  if (known.facts === getFileFingerprint(stats) || (await hasContent(location, stats, known.oid, known))) return null;
-  return known.pending.length > 0 && known.pending.includes((await hashFileAsBlob(location, stats)) ?? '')
-    ? null
-    : 'modified';
+  if (known.facts === getFileFingerprint(stats) || (await hasContent(location, stats, known.oid, known, hash)))
+    return null;
+  return known.pending.length > 0 && known.pending.includes((await hash(location, stats)) ?? '') ? null : 'modified';
 }

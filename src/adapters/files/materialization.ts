@@ -20,6 +20,7 @@ import {
   unlinkIfExists,
   writeAll,
 } from './folder-entries.ts';
+import { openLocalView } from './inspect-paths.ts';
 import { OpenFolder, PathBlockedError } from './open-folder.ts';
 import { grantWriteAccess, permissionsFor, tryChown } from './permissions.ts';
 import { readUpTo } from './read-up-to.ts';
@@ -99,7 +100,7 @@ export class Materialization {
   /** Decides about every file first, so that a conflict leaves the folder untouched. */
   async #plan(): Promise<readonly PlannedWrite[]> {
     const writes: PlannedWrite[] = [];
-    for (const planned of await planFiles(this.#input, removeStaged)) {
+    for (const planned of await planFiles(this.#input, openLocalView(this.#input.directory, removeStaged))) {
       const { file } = planned;
       if (planned.action === 'keep') this.#written[file.path] = planned.line;
       else if (planned.action === 'write') writes.push(planned);

@@ -1,14 +1,14 @@
 // Owners and modes of the files and folders that Windlass writes.
-import type { BigIntStats } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import type { FileToWrite, NumericUser } from '../../ports/files.ts';
+import type { EntryStats } from './folder-view.ts';
 
 /** A service's mode stays unless a commit changes the executable bit. `recordedMode` is empty without a record. */
 export const keepsPermissions = (file: FileToWrite, recordedMode: string): boolean =>
   file.keepsEdits === true && !file.resetsMode && (recordedMode === '' || recordedMode === file.mode);
 
 /** Setuid and setgid bits never carry over to new content. */
-export function permissionsFor(file: FileToWrite, existing: BigIntStats | null, recordedMode: string): number {
+export function permissionsFor(file: FileToWrite, existing: EntryStats | null, recordedMode: string): number {
   const isExecutable = file.mode === '100755';
   if (!file.keepsEdits || !existing?.isFile()) return isExecutable ? 0o755 : 0o644;
   const current = Number(existing.mode) & 0o777;

@@ -4,10 +4,10 @@ import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../ports/files.ts';
 import { FileDrift } from './file-drift.ts';
-import { planFiles } from './file-plan.ts';
+import { listConflicts } from './file-plan.ts';
 import { asFilesFault } from './files-fault.ts';
 import { STAGED_FILE_NAME } from './folder-entries.ts';
-import { findChangedFiles } from './inspect-paths.ts';
+import { findChangedFiles, openLocalView } from './inspect-paths.ts';
 import { Materialization } from './materialization.ts';
 import { copyToSaved, moveWithin } from './saved-copies.ts';
 import { ScratchFolders } from './scratch-folders.ts';
@@ -58,21 +58,12 @@ export class ProjectFolders implements Files {
     return this.#drift.findEditedMounts(input);
   }
 
-  async conflicts(input: FilesInput): Promise<readonly FileConflict[]> {
-    try {
-      for (const file of input.files) checkPath(file.path);
-      return (await planFiles(input)).flatMap((planned) =>
-        planned.action === 'conflict'
-          ? [{ path: planned.file.path, detail: `${planned.obstacle} ${planned.reason}` }]
-          : [],
-      );
-    } catch (error) {
-      throw asFilesFault(input.directory, error, undefined);
-    }
+  conflicts(input: FilesInput): Promise<readonly FileConflict[]> {
+    return withFault(input.directory, listConflicts(input, openLocalView(input.directory)));
   }
 
   changed(directory: string, written: Written): Promise<readonly ChangedFile[]> {
-    return withFault(directory, findChangedFiles(directory, written));
+    return withFault(directory, findChangedFiles(openLocalView(directory), written));
   }
 
   saveCopy(directory: string, path: string, saveTo: string): Promise<string | null> {

@@ -30,6 +30,7 @@ export const FAULT_REASONS = {
   NOT_PREVIEWED: 'Failed',
   HOST_FILE_REFUSED: 'Failed',
   OVERLAY_UNAVAILABLE: 'Failed',
+  MOUNT_NOT_ON_NODE: 'Failed',
   OVERLAY_CONFLICT: 'Failed',
   NETWORK_CONFLICT: 'Conflict',
   NETWORK_IN_USE: 'Conflict',

@@ -6,6 +6,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { isUpToDate, parseLine } from '../../core/state/file-record.ts';
 import type { FileConflict, FilesInput } from '../../ports/files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { findControllerOnlyMount } from './remote-mounts.ts';
 import { type FileRoot, listFileRoots } from './roots.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 
@@ -72,7 +73,10 @@ async function findRenames(
 export async function findConflictFault(deps: Dependencies, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
   try {
-    return toConflictFault(name, await findConflicts(deps, subject));
+    return (
+      toConflictFault(name, await findConflicts(deps, subject)) ??
+      (await findControllerOnlyMount(deps, subject.resolved.desired))
+    );
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
   }

@@ -5,6 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
+import type { HostPaths } from '../../ports/host-files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
@@ -13,6 +14,8 @@ import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 
 const MAX_FILES_SHOWN = 5;
+const MOVE_ON_NODE =
+  'on the node, run `docker compose stop` in the old folder and move the data to the new path; or mount it by its absolute path';
 
 interface MountMove {
   readonly from: string;
@@ -33,21 +36,24 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
       diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
   );
   if (adopted.length === 0) return null;
+  // The old checkout is on the node, even if the controller's overlay has the same path.
+  const remote = (await deps.hostFiles.getSides?.())?.node;
   const workingDir = adopted.find((container) => !isAtOrBelow(container.workingDir, tree))?.workingDir;
-  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree) : null;
+  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree, remote) : null;
   if (lostVariables) return lostVariables;
 
   const losses: string[] = [];
   let overlay: string | null = null;
   for (const move of await listMoves(evaluated, adopted, tree)) {
-    const loss = await describeLoss(deps, evaluated, move);
+    const loss = await describeLoss(deps, evaluated, move, remote ?? deps.hostFiles);
     if (loss === null) continue;
     losses.push(`${move.from} (${loss}) would be replaced by ${move.to}`);
     overlay ??= findCheckoutRoot(move.from, move.path);
   }
   if (losses.length === 0) return null;
+  const useOverlay = overlay ? { overlay, cure: `run again with --overlay ${overlay}` } : {};
   return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
-    data: { stack: name, ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}` } : {}) },
+    data: { stack: name, ...(remote ? { cure: MOVE_ON_NODE } : useOverlay) },
   });
 }
 
@@ -56,13 +62,16 @@ async function checkDotenv(
   evaluated: EvaluatedStack,
   workingDir: string,
   tree: string,
+  remote: HostPaths | undefined,
 ): Promise<Fault | null> {
   const { name, stack, resolved } = evaluated;
   const { hostFiles } = deps;
   const folder = relative(tree, resolved.desired.projectDir);
   const dotenv = join(workingDir, '.env');
-  const previous = await hostFiles.stat(dotenv);
-  if (previous?.kind !== 'file' || (await hostFiles.inspect(dotenv))?.isEmpty) return null;
+  // A Compose client on the controller may have started the project on the node.
+  const host = remote && (await remote.stat(dotenv)) ? remote : hostFiles;
+  const previous = await host.stat(dotenv);
+  if (previous?.kind !== 'file' || (await host.inspect(dotenv))?.isEmpty) return null;
   const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
   if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env'))))
     return null;
@@ -71,10 +80,10 @@ async function checkDotenv(
   const hasOwnValues = Object.keys(stack.vars).length > 0 || (stack.layout.kind === 'compose' && stack.layout.envFiles);
   if (unset === null && hasOwnValues) return null;
   if (isTracked) {
-    const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true };
+    const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true, host };
     if ((await findLocalData(deps, query)).length === 0) return null;
   }
-  const overlay = isTracked ? null : findCheckoutRoot(workingDir, folder);
+  const overlay = isTracked || host === remote ? null : findCheckoutRoot(workingDir, folder);
   const useVars =
     'set each variable in `vars` ("" for an empty value); for a secret, run `windlass vault set KEY` and use `ref+vault://KEY`';
   return new Fault(
@@ -121,13 +130,14 @@ async function describeLoss(
   deps: Dependencies,
   { name, stack }: EvaluatedStack,
   move: MountMove,
+  host: HostPaths,
 ): Promise<string | null> {
   const files = addGenerationCopies(stack.files, deps.state.stack.generations.get(name));
-  const [from, to] = await Promise.all([deps.hostFiles.inspect(move.from), deps.hostFiles.inspect(move.to)]);
-  // An invisible path was not necessarily moved: the engine may run on another host, or this process in a container.
+  const [from, to] = await Promise.all([host.inspect(move.from), host.inspect(move.to)]);
+  // An invisible path was not necessarily moved: this process may run in a container.
   if (from === null) return to !== null || trackedBelow(files, move.path).length > 0 ? null : 'not visible to Windlass';
   if (from.realPath === to?.realPath) return null;
-  const localFiles = await findLocalData(deps, { ...move, location: move.from, files }, MAX_FILES_SHOWN);
+  const localFiles = await findLocalData(deps, { ...move, location: move.from, files, host }, MAX_FILES_SHOWN);
   if (localFiles.length === 0) return null;
   return `not in git: ${localFiles.join(', ')}${localFiles.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
 }

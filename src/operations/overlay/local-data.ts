@@ -2,6 +2,7 @@
 import { basename, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
+import type { HostPaths } from '../../ports/host-files.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Store } from '../../ports/store.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -15,14 +16,16 @@ export interface LocalDataQuery {
   readonly files: readonly Pick<TreeEntry, 'path' | 'oid'>[];
   /** A modified tracked file is data only where a service could have written it. */
   readonly isWritable: boolean;
+  /** The host of `location`. By default the path decides. */
+  readonly host?: HostPaths;
 }
 
 /** Names up to `limit` untracked or rewritten files. */
 export async function findLocalData(deps: Dependencies, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
-  const { location, path, files, isWritable } = query;
+  const { location, path, files, isWritable, host = deps.hostFiles } = query;
   const tracked = new Map(trackedBelow(files, path).map((file) => [relative(`/${path}`, `/${file.path}`), file.oid]));
   const found: string[] = [];
-  for await (const entry of deps.hostFiles.walk(location)) {
+  for await (const entry of host.walk(location)) {
     if (entry.kind === 'directory' || isKeepFile(entry.path)) continue;
     if (tracked.has(entry.path)) {
       if (!isWritable) continue;

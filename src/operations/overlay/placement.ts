@@ -5,6 +5,7 @@ import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Pin } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { createNotOnNodeFault } from '../mounted-files/remote-mounts.ts';
 import { findLocalData, hasCustomPermissions, listWrittenFiles } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { readPins, wasReplacedByEmptyDirectory } from './pins.ts';
@@ -103,6 +104,11 @@ async function entersOverlay(context: PlacementContext, mount: RelativeMount, is
   if (info === null && !isNested) return false;
   const hasData = async (): Promise<boolean> =>
     (await findLocalData(deps, { ...mount, location, files: stack.files })).length > 0;
+  // A remote node cannot mount the overlay. It uses git's files, or the copy that the operator made there.
+  if (info !== null && (await deps.hostFiles.getSides?.())) {
+    if (isDeployedFrom(context, inState) || !(await hasData()) || (await hasDataOnNode(context, mount))) return false;
+    throw createNotOnNodeFault(stack.name, location, inState);
+  }
   if (await hasDataInState(context, mount)) {
     if (await hasData()) throw conflict(stack, inState, location);
     return false;
@@ -124,6 +130,12 @@ async function hasDataInState({ deps, stack, treeDir }: PlacementContext, mount:
   // The state directory holds the files of the last deploy, which the revision being resolved may have changed.
   const files = listWrittenFiles(deps.store, stack.name);
   return (await findLocalData(deps, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
+}
+
+/** An empty folder counts: with it, the operator chooses to start without the overlay's data. */
+async function hasDataOnNode(context: PlacementContext, mount: RelativeMount): Promise<boolean> {
+  if (leavesRepository(mount.path)) return false;
+  return (await context.deps.hostFiles.stat(join(context.treeDir, mount.path))) !== null;
 }
 
 function conflict({ name }: LoadedStack, from: string, to: string): Fault {

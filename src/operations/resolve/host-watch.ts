@@ -5,7 +5,7 @@ import type { HostFiles } from '../../ports/host-files.ts';
 export const UNREADABLE = 'unreadable';
 
 export const readHostFingerprint = (hostFiles: HostFiles, path: string): Promise<string | null> =>
-  hostFiles.stat(path).then(
+  hostFiles.stat(path, { mayBeStale: true }).then(
     (stat) => stat?.fingerprint ?? null,
     () => UNREADABLE,
   );

@@ -7,7 +7,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import type { HostFileStat } from '../../ports/host-files.ts';
+import type { HostFileStat, StatOptions } from '../../ports/host-files.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -74,10 +74,10 @@ export class Resolution implements ResolveRequest {
   }
 
   /** Stats a host path and makes the result depend on it. Call this before reading, so that a concurrent edit is noticed later. */
-  async statHost(path: string): Promise<HostFileStat | null> {
+  async statHost(path: string, options?: StatOptions): Promise<HostFileStat | null> {
     const isFirst = !this.fingerprints.has(path);
     if (isFirst) this.fingerprints.set(path, UNREADABLE);
-    const stat = await this.deps.hostFiles.stat(path);
+    const stat = await this.deps.hostFiles.stat(path, options);
     if (isFirst) this.fingerprints.set(path, stat?.fingerprint ?? null);
     return stat;
   }

@@ -32,7 +32,10 @@ export async function findDamagedPlaintext(
   const written = readWritten(deps, stack);
   const damaged: string[] = [];
   for (const { path } of decrypted)
-    if (written[path] && written[path].fingerprint !== (await deps.plaintextFiles.fingerprint(path)))
+    if (
+      written[path] &&
+      written[path].fingerprint !== (await deps.plaintextFiles.fingerprint(path, written[path].fingerprint))
+    )
       damaged.push(path);
   return damaged;
 }

@@ -44,7 +44,7 @@ export class RequestReader {
   async isCurrent(): Promise<boolean> {
     if (this.#hasRetryableFailure) return false;
     const checks = [...this.#fingerprints].map(([path, fingerprint]) =>
-      this.#hostFiles.stat(path).then(
+      this.#hostFiles.stat(path, { isControllers: true }).then(
         (stat) => stat?.fingerprint === fingerprint,
         () => false,
       ),
@@ -59,7 +59,9 @@ export class RequestReader {
       return JSON.stringify(await this.#managedProjects);
     }
     if (query.kind === 'project-folder')
-      return (await this.#hostFiles.stat(getTreeDir(this.#deps.settings.stateDir, query.stack)))
+      return (await this.#hostFiles.stat(getTreeDir(this.#deps.settings.stateDir, query.stack), {
+        isControllers: true,
+      }))
         ? ''
         : { refused: 'missing' };
     if (query.kind !== 'decrypt') return this.#compose.answer(query);
@@ -74,7 +76,7 @@ export class RequestReader {
     const hostPath = resolve(overlay ?? '/', path);
     if (isAbsolute(path) && !allowedDirectories.some((directory) => hostPath.startsWith(join(directory, '/'))))
       throw new Fault('HOST_FILE_REFUSED', 'the file is outside the allowed directories');
-    const stat = await this.#hostFiles.stat(hostPath);
+    const stat = await this.#hostFiles.stat(hostPath, { isControllers: true });
     this.#fingerprints.set(hostPath, stat?.fingerprint);
     if (stat?.kind !== 'file') return { refused: stat ? 'not-a-file' : 'missing' };
     return new TextDecoder().decode(await this.#hostFiles.read(hostPath, MAX_TEXT_BYTES));

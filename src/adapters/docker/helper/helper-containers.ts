@@ -5,11 +5,9 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
-import { helperLabel, helperOwnerLabel } from '../volume-owner.ts';
+import { FILES_HELPER, helperLabel, helperOwnerLabel } from '../volume-owner.ts';
 import type { HelperImage } from './helper-image.ts';
 
-/** The value of the helper label. Observation and the event stream ignore these containers. */
-export const FILES_HELPER = 'files';
 /** A private folder in memory, which ends with the container. */
 export const HELPER_TMP = '/windlass-tmp';
 
@@ -17,9 +15,12 @@ const COMMAND_TIMEOUT_MS = 10 * 60_000;
 const MAX_OUTPUT_BYTES = 512 * 1024 * 1024;
 /** Ends a container whose connection was lost without the node noticing. */
 const MAX_LIFETIME = '1h';
+const LINGER = '10s';
 const REMOVE_TIMEOUT_MS = 5_000;
 const EXIT_POLL_MS = 10;
 const FRAME_HEADER_BYTES = 8;
+/** A program for another CPU exits at once, and its container is then removed. */
+const CANNOT_RUN = /executable file not found|exec format error|is not running|no such container/i;
 
 export interface HelperBind {
   readonly source: string;
@@ -54,6 +55,7 @@ export class HelperContainers {
   readonly image: HelperImage;
   readonly #client: ApiClient;
   readonly #owner: string;
+  #areProgramsVerified = false;
 
   /** `owner` identifies this process, so that a container that it created and never started is removed later. */
   constructor(client: ApiClient, image: HelperImage, owner: string) {
@@ -74,8 +76,11 @@ export class HelperContainers {
     const path = `/containers/${name}`;
     const body = buildCreateRequest(await this.image.ensure(), binds, this.#owner);
     let lifeline: IncomingMessage | null = null;
+    let hasLostCommand = false;
     const close = async (): Promise<void> => {
       lifeline?.destroy();
+      // A command whose end is unknown may be in the middle of a write. The container removes itself.
+      if (hasLostCommand) return;
       const query = { force: true, v: true };
       await client
         .send({ method: 'DELETE', path, query, accept: [404, 409], deadlineMs: REMOVE_TIMEOUT_MS })
@@ -90,12 +95,27 @@ export class HelperContainers {
       });
       lifeline.on('error', () => {}).resume();
       await client.send({ method: 'POST', path: `${path}/start` });
+      if (this.image.isConfigured) await this.#verifyPrograms(path);
     } catch (error) {
       await close();
-      const isUnusable = error instanceof Fault && /executable file not found|exec format error/.test(error.message);
-      throw isUnusable ? this.image.createFault(`the image cannot run GNU coreutils: ${error.message}`) : error;
+      const isUnusable = this.image.isConfigured && error instanceof Fault && CANNOT_RUN.test(error.message);
+      throw isUnusable ? this.image.createFault(`it cannot run GNU programs on this node: ${error.message}`) : error;
     }
-    return { run: (command) => this.#exec(path, command), close };
+    const run = (command: HelperCommand): Promise<HelperResult> =>
+      this.#exec(path, command).catch((error: unknown) => {
+        hasLostCommand = true;
+        throw error;
+      });
+    return { run, close };
+  }
+
+  /** The programs of BusyBox have the same names, but not the options that make a write safe. */
+  async #verifyPrograms(container: string): Promise<void> {
+    if (this.#areProgramsVerified) return;
+    for (const program of ['tar', 'find', 'cp'])
+      if (!(await this.#exec(container, { command: [program, '--version'] })).stdout.includes('(GNU '))
+        throw this.image.createFault(`it has no GNU \`${program}\``);
+    this.#areProgramsVerified = true;
   }
 
   async #exec(container: string, { command, stdin, signal: cancel, timeoutMs }: HelperCommand): Promise<HelperResult> {
@@ -136,7 +156,22 @@ function buildCreateRequest(image: string, binds: readonly HelperBind[], owner: 
   const isReadOnly = binds.every(({ readOnly }) => readOnly);
   return {
     Image: image,
-    Entrypoint: ['timeout', MAX_LIFETIME, 'cat'],
+    // `cat` ends with the connection. The pause after it lets a running write finish.
+    Entrypoint: [
+      'timeout',
+      MAX_LIFETIME,
+      'find',
+      '/',
+      '-maxdepth',
+      '0',
+      '-exec',
+      'cat',
+      ';',
+      '-exec',
+      'sleep',
+      isReadOnly ? '0' : LINGER,
+      ';',
+    ],
     Cmd: [],
     Env: ['LC_ALL=C'],
     User: '0:0',

@@ -36,6 +36,10 @@ export class HelperImage {
     return this.#pending;
   }
 
+  get isConfigured(): boolean {
+    return this.#options.configured !== null;
+  }
+
   createFault(reason: string): Fault {
     const { node } = this.#options;
     const setting = `nodes.${node}.helperImage`;

@@ -9,7 +9,7 @@ import { packTar, type TarEntry } from './tar-format.ts';
 /** The programs that a helper container may run. */
 export const HELPER_PROGRAMS = [
   ...['tar', 'find', 'xargs', 'cat', 'chmod', 'chown', 'cp', 'dd', 'df', 'du', 'env', 'ln', 'mkdir', 'mv'],
-  ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'stat', 'sync', 'test', 'timeout'],
+  ...['cmp', 'readlink', 'realpath', 'rm', 'rmdir', 'sha256sum', 'sleep', 'stat', 'sync', 'test', 'timeout'],
 ] as const;
 
 /** Docker's name for the controller's CPU architecture. */

@@ -89,7 +89,7 @@ async function readHostFile(
   // A common default for an env file that is selected by a variable.
   if (file.path === '/dev/null' && file.repositoryPath === null && copyTo === undefined) return null;
   try {
-    const stat = await resolution.statHost(file.path);
+    const stat = await resolution.statHost(file.path, { isControllers: true });
     // Compose ignores a folder named .env, such as a Python environment.
     if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
     const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);

@@ -1,0 +1,176 @@
+// Reads the file system of another host. Paths are the node's, and only "no such file" ever counts as missing.
+import { constants } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Fault } from '../../../core/fault.ts';
+import type { HelperResult } from '../../docker/helper/helper-containers.ts';
+import { unpackTar } from '../../docker/helper/tar-format.ts';
+import { hashBlob, MAX_READ_BYTES } from '../file-fingerprint.ts';
+import type { EntryStats, HashBlob } from '../folder-view.ts';
+import { createBatch } from './batch.ts';
+import { NODE_ROOT, type ReadSession } from './read-session.ts';
+
+export interface NodeStats extends EntryStats {
+  /** Zero if the file system does not record it. */
+  readonly birthtimeNs: bigint;
+}
+
+export type Lstat = (path: string) => Promise<NodeStats | null>;
+
+const STAT_FORMAT = '%n\\0%f %s %i %u %g %h %.9Y %.9Z %.9W\\0';
+const MISSING = /: (?:No such file or directory|Not a directory|Too many levels of symbolic links)$/;
+const MAX_LINK_HOPS = 40;
+const MAX_BATCH_BYTES = 32n * 1024n * 1024n;
+const METADATA_TIMEOUT_MS = 60_000;
+/** The exit code of xargs when a command failed. */
+const SOME_FAILED = 123;
+
+export class NodeReader {
+  readonly node: string;
+  readonly #session: Pick<ReadSession, 'run'>;
+
+  constructor(node: string, session: Pick<ReadSession, 'run'>) {
+    this.node = node;
+    this.#session = session;
+  }
+
+  /** The folders above the path must not be links. `resolve` returns such a path. */
+  readonly lstat: Lstat = createBatch(async (paths: readonly string[]) => {
+    const fields = await this.#query(['stat', `--printf=${STAT_FORMAT}`, '--'], paths);
+    const found = new Map<string, NodeStats>();
+    for (let index = 0; index + 1 < fields.length; index += 2)
+      found.set(fields[index]!, parseStats(fields[index + 1]!));
+    return paths.map((path) => found.get(NODE_ROOT + path) ?? null);
+  });
+
+  /** Returns the names in a folder. A missing folder has none. */
+  readonly list = createBatch(async (folders: readonly string[]): Promise<string[][]> => {
+    // Unlike other programs, find takes its paths before its options.
+    const fields = await this.#query(
+      ['-I{}', 'find', '{}', '-mindepth', '1', '-maxdepth', '1', '-printf', '%H\\0%f\\0'],
+      folders,
+    );
+    const names = new Map(folders.map((folder): [string, string[]] => [NODE_ROOT + folder, []]));
+    for (let index = 0; index + 1 < fields.length; index += 2) names.get(fields[index]!)?.push(fields[index + 1]!);
+    return folders.map((folder) => names.get(NODE_ROOT + folder)!);
+  });
+
+  readonly hash: HashBlob = async (path, stats) =>
+    stats.size > MAX_READ_BYTES || !(stats.isFile() || stats.isSymbolicLink()) ? null : this.#hash({ path, stats });
+
+  /** A blob ID covers a header too, which no GNU program can add, so the content is fetched. */
+  readonly #hash = createBatch(async (files: readonly { readonly path: string; readonly stats: EntryStats }[]) => {
+    const ids = new Map<string, string>();
+    let [paths, bytes]: [string[], bigint] = [[], 0n];
+    for (const [index, { path, stats }] of files.entries()) {
+      paths.push(path);
+      bytes += stats.size;
+      if (bytes < MAX_BATCH_BYTES && index < files.length - 1) continue;
+      for (const entry of await this.#fetch(paths))
+        ids.set(entry.path, hashBlob(entry.content.length, [entry.content]));
+      [paths, bytes] = [[], 0n];
+    }
+    return files.map(({ path }) => ids.get(NODE_ROOT + path) ?? null);
+  });
+
+  /**
+   * Follows links as the node does: in the helper container, an absolute link would lead elsewhere. `stats` is null if
+   * the path does not exist, and `isDangling` tells whether a link led there.
+   */
+  async resolve(
+    path: string,
+    lstat: Lstat = this.lstat,
+  ): Promise<{ path: string; stats: NodeStats | null; isDangling: boolean }> {
+    let current = join(path, '.');
+    // The number of trailing names that come from `path` and not from the target of a link.
+    let ownNames = Number.POSITIVE_INFINITY;
+    for (let hops = 0; hops < MAX_LINK_HOPS; hops += 1) {
+      const chain = listPathChain(current);
+      const stats = await Promise.all(chain.map((entry) => lstat(entry)));
+      const index = stats.findIndex((entry) => entry === null || entry.isSymbolicLink());
+      if (index < 0) return { path: current, stats: stats.at(-1)!, isDangling: false };
+      const namesBelow = chain.length - 1 - index;
+      if (stats[index] === null) return { path: current, stats: null, isDangling: namesBelow >= ownNames };
+      const link = chain[index]!;
+      const target = await this.#readLink(link, stats[index]!);
+      current = join(target.startsWith('/') ? '/' : dirname(link), target, current.slice(link.length), '.');
+      ownNames = Math.min(ownNames, namesBelow);
+    }
+    throw this.#createFault(`${path} leads through too many links`);
+  }
+
+  readonly #linkTargets = new Map<string, { readonly ctimeNs: bigint; readonly target: string }>();
+
+  async #readLink(path: string, { ctimeNs }: NodeStats): Promise<string> {
+    const known = this.#linkTargets.get(path);
+    if (known?.ctimeNs === ctimeNs) return known.target;
+    const [target] = await this.#query(['readlink', '-vz', '--'], [path]);
+    if (!target) throw this.#createFault(`${path} changed while it was being read`);
+    this.#linkTargets.set(path, { ctimeNs, target });
+    return target;
+  }
+
+  /** Runs a program on the paths, and returns the NUL-separated fields of its output. */
+  async #query(command: readonly string[], paths: readonly string[]): Promise<string[]> {
+    const stdin = encodePaths(paths);
+    const result = await this.#session.run({
+      command: ['xargs', '-0', ...command],
+      stdin,
+      timeoutMs: METADATA_TIMEOUT_MS,
+    });
+    const errors = result.stderr.split('\n').filter((line) => line !== '');
+    const isExpected = result.exitCode === 0 || (result.exitCode === SOME_FAILED && errors.length > 0);
+    const unexpected = errors.find((line) => !MISSING.test(line));
+    if (!isExpected || unexpected !== undefined) throw this.#createFault(unexpected ?? describeExit(result));
+    return result.stdout.toString().split('\0');
+  }
+
+  async #fetch(paths: readonly string[]): Promise<ReturnType<typeof unpackTar>> {
+    const options = [
+      '--format=gnu',
+      '--absolute-names',
+      '--no-recursion',
+      '--hard-dereference',
+      '--null',
+      '--no-unquote',
+    ];
+    const result = await this.#session.run({
+      command: ['tar', '-cf', '-', ...options, '-T', '-'],
+      stdin: encodePaths(paths),
+    });
+    // With the codes 1 and 2, tar skipped a file or saw it change. That file then matches no blob.
+    if (result.exitCode > 2) throw this.#createFault(describeExit(result));
+    return unpackTar(result.stdout);
+  }
+
+  #createFault(detail: string): Fault {
+    const { node } = this;
+    return new Fault('FILES_FAILED', `cannot read files on node ${node}: ${detail.replace(`${NODE_ROOT}/`, '/')}`, {
+      data: { node },
+    });
+  }
+}
+
+/** Returns `/`, `/a` and `/a/b` for `/a/b`. */
+export const listPathChain = (path: string): string[] =>
+  dirname(path) === path ? [path] : [...listPathChain(dirname(path)), path];
+
+export const describeExit = ({ exitCode, stderr }: HelperResult): string =>
+  stderr.trim().slice(0, 500) || `the helper container's command exited with code ${exitCode}`;
+
+const encodePaths = (paths: readonly string[]): Buffer =>
+  Buffer.from([...new Set(paths)].map((path) => `${NODE_ROOT}${path}\0`).join(''));
+
+function parseStats(text: string): NodeStats {
+  const [hexMode, ...numbers] = text.split(' ');
+  const mode = Number.parseInt(hexMode!, 16);
+  const [size = 0n, ino = 0n, uid = 0n, gid = 0n, nlink = 0n, mtimeNs = 0n, ctimeNs = 0n, birthtimeNs = 0n] =
+    numbers.map((number) => BigInt(number.replace('.', '')));
+  const isType = (type: number) => (): boolean => (mode & constants.S_IFMT) === type;
+  return {
+    ...{ size, ino, uid, gid, nlink, mtimeNs, ctimeNs, birthtimeNs },
+    mode: BigInt(mode),
+    isFile: isType(constants.S_IFREG),
+    isDirectory: isType(constants.S_IFDIR),
+    isSymbolicLink: isType(constants.S_IFLNK),
+  };
+}

@@ -1,0 +1,71 @@
+// Sends each call of a node's file ports to this host or to the node, depending on the path and on the probe.
+import { resolve } from 'node:path';
+import type { Files } from '../../../ports/files.ts';
+import type { HostFiles, HostPaths } from '../../../ports/host-files.ts';
+import type { NodePorts } from '../../../ports/node.ts';
+import type { PlaintextFiles } from '../../../ports/plaintext-files.ts';
+import { RemoteFolders } from './remote-folders.ts';
+import { RemoteHostFiles } from './remote-host-files.ts';
+import type { RemoteNode } from './remote-node.ts';
+import { RemotePlaintextFiles } from './remote-plaintext-files.ts';
+
+export type FilePorts = Pick<NodePorts, 'files' | 'plaintextFiles' | 'hostFiles'>;
+
+export type Access = 'read' | 'write';
+
+export function routeFilePorts(
+  local: FilePorts,
+  node: RemoteNode,
+  isShared: (access: Access) => Promise<boolean>,
+): FilePorts {
+  const remote = {
+    files: new RemoteFolders(node, local.files),
+    plaintextFiles: new RemotePlaintextFiles(node, local.plaintextFiles),
+    hostFiles: new RemoteHostFiles(node),
+  };
+  const controllerDirectories = [resolve(node.stacksDir, '../scratch'), ...local.hostFiles.allowedDirectories];
+
+  async function isLocal(path: string, access: Access): Promise<boolean> {
+    const isControllers =
+      path === node.stacksDir || controllerDirectories.some((root) => `${path}/`.startsWith(`${resolve(root)}/`));
+    return (isControllers && node.findStackDir(path) === null) || (await isShared(access));
+  }
+  const getFiles = async (path: string, access: Access): Promise<Files> =>
+    ((await isLocal(path, access)) ? local : remote).files;
+  const getPlaintext = async (access: Access): Promise<PlaintextFiles> =>
+    ((await isShared(access)) ? local : remote).plaintextFiles;
+  const getHost = async (path: string): Promise<HostPaths> =>
+    ((await isLocal(path, 'read')) ? local : remote).hostFiles;
+
+  const files: Files = {
+    materialize: async (input) => (await getFiles(input.directory, 'write')).materialize(input),
+    conflicts: async (input) => (await getFiles(input.directory, 'read')).conflicts(input),
+    changed: async (directory, written) => (await getFiles(directory, 'read')).changed(directory, written),
+    saveCopy: async (directory, path, saveTo) => (await getFiles(directory, 'write')).saveCopy(directory, path, saveTo),
+    move: async (directory, from, to) => (await getFiles(directory, 'write')).move(directory, from, to),
+    scratch: () => local.files.scratch(),
+    edited: async (input) => (await getFiles(input.directory, 'read')).edited(input),
+    listUntracked: async (input) => (await getFiles(input.directory, 'read')).listUntracked(input),
+    ensureFolder: async (path) => (await getFiles(path, 'write')).ensureFolder(path),
+    exists: async (path) => (await getFiles(path, 'read')).exists(path),
+    removeFolder: async (path) => (await getFiles(path, 'write')).removeFolder(path),
+  };
+  const plaintextFiles: PlaintextFiles = {
+    protect: async (directory) => (await getPlaintext('write')).protect(directory),
+    write: async (directory, file) => (await getPlaintext('write')).write(directory, file),
+    fingerprint: async (path, expected) => (await getPlaintext('read')).fingerprint(path, expected),
+    prune: async (directory, keep) => (await getPlaintext('write')).prune(directory, keep),
+  };
+  const hostFiles: HostFiles = {
+    overlay: local.hostFiles.overlay,
+    allowedDirectories: local.hostFiles.allowedDirectories,
+    read: (path, maxBytes) => local.hostFiles.read(path, maxBytes),
+    stat: async (path, options) => (options?.isControllers ? local.hostFiles : await getHost(path)).stat(path, options),
+    inspect: async (path) => (await getHost(path)).inspect(path),
+    async *walk(path) {
+      yield* (await getHost(path)).walk(path);
+    },
+    getSides: async () => ((await isShared('read')) ? null : { controller: local.hostFiles, node: remote.hostFiles }),
+  };
+  return { files, plaintextFiles, hostFiles };
+}
