@@ -6,6 +6,7 @@ import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchHeal } from './heal.ts';
 import { benchMemory, type MemoryRow } from './memory.ts';
+import { benchNodes } from './nodes.ts';
 import { benchNoop } from './noop.ts';
 import { bench as benchPlanEngine } from './plan-engine.ts';
 import type { Row } from './rig.ts';
@@ -47,6 +48,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossR
   deploy: () => benchDeploy(),
   heal: () => benchHeal(),
   rollout: () => benchRollout(),
+  nodes: () => benchNodes(),
   memory: () => benchMemory(stacks ?? 1_000),
   backup: () => benchBackup(),
   'backup-downtime': () => benchBackupDowntime(),

@@ -1,4 +1,5 @@
 // Holds the controllers of all nodes, and routes fleet-wide work to them.
+import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import { closeAbandonedRuns } from '../operations/lifecycle/interrupted-runs.ts';
 import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
@@ -37,7 +38,8 @@ export class Nodes implements NodeStates {
   }
 
   hasOutage(node: string): boolean {
-    return Boolean(this.find(node)?.monitor.outage);
+    const code = this.find(node)?.monitor.outage?.code ?? '';
+    return isEngineUnavailable(code) || code === 'ENGINE_TIMEOUT';
   }
 
   isRecovering(stack: string): boolean {

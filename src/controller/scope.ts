@@ -11,6 +11,7 @@ export const RETRY_MS = 5_000;
 export interface NodeStates {
   /** False during an outage. If there are several nodes, it is also false until the node's first resync. */
   isReachable(node: string): boolean;
+  /** Whether the node's engine is known to be unavailable. */
   hasOutage(node: string): boolean;
 }
 

@@ -1,5 +1,6 @@
 // Runs the seeded simulation. docs/testing.md describes WINDLASS_SEEDS.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { listSeeds } from './seeds.ts';
 import { Simulation } from './simulation.ts';
 
 vi.mock('node:fs/promises', () => import('./blocking-fs.ts'));
@@ -7,14 +8,7 @@ vi.mock('node:fs/promises', () => import('./blocking-fs.ts'));
 const QUICK_SEEDS = '1-8';
 const HISTORY_LINES = 300;
 
-function parseSeeds(text: string): readonly number[] {
-  const [, first, last = first] = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(text) ?? [];
-  const length = Number(last) - Number(first) + 1;
-  if (!(length > 0)) throw new Error(`WINDLASS_SEEDS takes a seed such as 7 or a range such as 1-1000, not ${text}`);
-  return Array.from({ length }, (_, index) => Number(first) + index);
-}
-
-const seeds = parseSeeds(process.env['WINDLASS_SEEDS'] || QUICK_SEEDS);
+const seeds = listSeeds(QUICK_SEEDS);
 
 beforeAll(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
 afterAll(() => void vi.useRealTimers());
