@@ -13,7 +13,7 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   WINDLASS_VAULT_TOKEN: 'the OpenBao or Vault token, unless `vault.tokenFile` is set',
   'WINDLASS_SECRET_*': 'values that `ref+env://` may read',
   'SOPS_AGE_KEY SOPS_AGE_KEY_FILE': 'age keys for SOPS files, as text or in a file',
-  'DOCKER_HOST DOCKER_CONTEXT': 'the Docker engine, unless `--host` or `nodes.local.host` is set',
+  'DOCKER_HOST DOCKER_CONTEXT': 'the engine of the node `local`, unless `--host` or `nodes.local` names one',
   'DOCKER_TLS_VERIFY DOCKER_CERT_PATH': 'TLS for the Docker engine, as for the docker client',
   DOCKER_CONFIG: 'the directory of Docker contexts and registry credentials; default: `~/.docker`',
   'AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN': 'the credentials of an S3 store that configures none',

@@ -21,7 +21,7 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
     value: 'FILE',
     help: 'the controller configuration; default: ./windlass.yaml, if present',
   },
-  host: { type: 'string', value: 'unix:///…', help: 'the Docker engine; default: the one that the docker client uses' },
+  host: { type: 'string', value: 'ADDRESS', help: "the engine of the node local; default: the docker client's" },
   settle: { type: 'string', value: '10s', help: 'how long a stack must stay healthy for a deploy to succeed' },
   output: { type: 'string', short: 'o', value: 'json', help: 'machine-readable output format' },
   help: { type: 'boolean', short: 'h', help: 'show help' },

@@ -1,5 +1,6 @@
 // Implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
 import type { Resources } from '../../core/state/desired.ts';
@@ -200,7 +201,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         (error: unknown) => error,
       );
       if (signal.aborted) throw toAbortFault(signal);
-      if (failure instanceof Fault && failure.code === 'ENGINE_UNREACHABLE') throw failure;
+      if (failure instanceof Fault && isEngineUnavailable(failure.code)) throw failure;
       // Remove what is left of Compose's containers and of jobs. Others with the project label stay, as after `down`.
       const query = { filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
       const containers = await client.json<readonly ApiContainer[]>({

@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { ApiClient } from './api/client.ts';
-import { getEngineAddress } from './api/endpoint.ts';
+import { describeEngine, getEngineAddress } from './api/endpoint.ts';
 import { BoundedLineSplitter } from './api/log-stream.ts';
 import { composeLabel } from './api/objects.ts';
 import type { CacheEvent, ContainerCache } from './container-cache.ts';
@@ -121,7 +121,7 @@ export async function* readEvents(
     body.destroy();
   }
   if (signal.aborted) return;
-  throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker event stream', {
+  throw new Fault('ENGINE_UNREACHABLE', `lost the connection to ${describeEngine(client.host)}`, {
     data: { host: getEngineAddress(client.host) },
     cause: streamError ?? undefined,
   });

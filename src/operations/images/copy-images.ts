@@ -1,5 +1,7 @@
 // Gives another node the exact images that a stack runs, also those that no registry has.
+
 import { findObservedImage } from '../../core/diff/observed-index.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
 import type { ImagePin } from '../../core/state/image-pin.ts';
@@ -37,7 +39,7 @@ async function tryPull({ deps }: OperationContext, { digest }: ImagePin, signal:
     await deps.engine.pull(digest, signal);
     return true;
   } catch (error) {
-    if (signal.aborted || !(error instanceof Fault) || error.code === 'ENGINE_UNREACHABLE') throw error;
+    if (signal.aborted || !(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;
     return false;
   }
 }

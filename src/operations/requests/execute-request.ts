@@ -1,6 +1,6 @@
 // Claims a request durably, evaluates it once more and executes it. After a crash, it resumes from the stored plan.
 
-import { isEngineUnavailable } from '../../core/engine-availability.ts';
+import { ENGINE_UNAVAILABLE_CODES, isEngineUnavailable } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
@@ -39,7 +39,7 @@ import { finishRequest, getRequestStack, type RequestLog, recordTransition, reco
 /** These faults are transient: the request is retried instead of failed. */
 const TRANSIENT_FAULTS: ReadonlySet<string> = new Set([
   'CANCELLED',
-  'ENGINE_UNREACHABLE',
+  ...ENGINE_UNAVAILABLE_CODES,
   'ENGINE_CHANGED',
   'ENGINE_DUPLICATE',
   'LOCK_HELD',

@@ -1,4 +1,5 @@
 // Tells whether a node answers, so that work on it can wait instead of failing.
+import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../context.ts';
 
@@ -39,7 +40,7 @@ export async function findNodeOutage(ctx: OperationContext, stacks: readonly str
 }
 
 /** These faults end an attempt, not the operation. */
-const INTERRUPTIONS: ReadonlySet<string> = new Set(['CANCELLED', 'ENGINE_UNREACHABLE', 'LOCK_HELD']);
+const INTERRUPTIONS: ReadonlySet<string> = new Set(['CANCELLED', ...ENGINE_UNAVAILABLE_CODES, 'LOCK_HELD']);
 
 /**
  * Returns the fault to report if the work was interrupted and must be resumed, or null if it has failed. A lost
