@@ -13,6 +13,7 @@ import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { listUnguarded, publishUninstalled, uninstallUndeclared } from '../../operations/reconcile/prune.ts';
+import { stopReachableCopies } from '../../operations/restore/replaced-copies.ts';
 import { acceptRevision } from '../../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
@@ -53,6 +54,8 @@ export async function applyPlan(
 }> {
   if (view.rejection) throw view.rejection;
   await acceptSnapshot(ctx, view.snapshot);
+  for (const stack of await stopReachableCopies(ctx, options.signal ?? new AbortController().signal))
+    note(`stopped ${stack}, which a stack on another node has replaced`);
   // A stack may have been suspended since the plan was shown.
   const held = await findHolds(ctx, view.evaluations, view.snapshot, withoutData);
   const work = view.work.filter((planned) => !held.has(planned.name));

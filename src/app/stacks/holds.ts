@@ -7,6 +7,7 @@ import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isCreatedByRequest } from '../../operations/reconcile/request-stacks.ts';
 import { findClaimingRequest } from '../../operations/requests/claimed-stacks.ts';
+import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { assertNotReplaced, findReplacement } from '../../operations/restore/replaced-copies.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
@@ -36,7 +37,7 @@ export async function suspendStack(
 
 export async function resumeStack(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
   await requireStack(ctx, stack);
-  const lifted = liftHolds(ctx, stack);
+  const lifted = giveUpMove(ctx, stack) ? [] : liftHolds(ctx, stack);
   await notifyController(ctx, stack);
   return { stack, lifted };
 }

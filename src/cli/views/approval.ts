@@ -7,6 +7,7 @@ import {
   formatInstant,
   getRequestTarget,
   listReplacedStacks,
+  listRequestArchives,
   listRequestTargets,
   type Request,
 } from '../../core/spec/kinds/request.ts';
@@ -43,7 +44,7 @@ export function describeDataLoss(request: Request): readonly string[] {
     case 'Recover': {
       const names = listRequestTargets(request);
       return [
-        `The data of ${names.join(', ')} is replaced with archive ${shortenId(request.archive)}, in dependency order.`,
+        `The data of ${names.join(', ')} is replaced with archive ${listRequestArchives(request).map(shortenId).join(', ')}, in dependency order.`,
         ...listReplacedStacks(request).map(
           (stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept there.`,
         ),

@@ -1,9 +1,11 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
+
 import { type BackupContents, findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
 import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
+import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
@@ -382,11 +384,10 @@ export class ArchiveCatalog {
     for (const { id, evaluation } of requests) {
       const { request } = evaluation;
       const state = ledger.snapshot(id)?.state;
-      if (request === null || !('archive' in request) || request.archive === undefined) continue;
-      if (state !== undefined && isTerminal(state)) continue;
-      requested.set(request.archive, `the request ${id}`);
-      const members = await this.#listGroupMembers(request.archive);
-      for (const member of members) requested.set(member, `the request ${id}`);
+      if (request === null || (state !== undefined && isTerminal(state))) continue;
+      for (const archive of listRequestArchives(request))
+        for (const kept of [archive, ...(await this.#listGroupMembers(archive))])
+          requested.set(kept, `the request ${id}`);
     }
     return requested;
   }

@@ -54,3 +54,19 @@ export async function readArchiveGroup(archives: ArchiveBackend, id: string) {
     ? { members: parsed.manifest.members, edges: parsed.manifest.edges as readonly RecoverEdge[] }
     : { members: [{ stack: parsed.manifest.stack, archive: id }], edges: [] };
 }
+
+/** Combines the archives of a recovery into one group. Of several archives that hold a stack, the first counts. */
+export async function readRequestedGroup(
+  archives: ArchiveBackend,
+  { archive, moreArchives = [] }: { readonly archive: string; readonly moreArchives?: readonly string[] },
+) {
+  const members: { readonly stack: string; readonly archive: string }[] = [];
+  const edges: RecoverEdge[] = [];
+  for (const id of [archive, ...moreArchives]) {
+    const group = await readArchiveGroup(archives, id);
+    const added = group.members.filter(({ stack }) => members.every((member) => member.stack !== stack));
+    members.push(...added);
+    edges.push(...group.edges.filter(({ consumer }) => added.some(({ stack }) => stack === consumer)));
+  }
+  return { members, edges };
+}

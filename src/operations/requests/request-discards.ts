@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Discard } from '../../core/request/discard.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import type { DiscardsRecord } from '../../state/records/discards.ts';
-import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
+import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
@@ -38,7 +38,7 @@ export async function listRequestDiscards(
     );
   };
   if (request.kind === 'Restore') return measureReplaced(request.archive, getRequestTarget(request));
-  const { members } = await readArchiveGroup(archives, request.archive);
+  const { members } = await readRequestedGroup(archives, request);
   const discards: Discard[] = [];
   for (const { stack, archive } of members)
     if (request.stacks.includes(stack))

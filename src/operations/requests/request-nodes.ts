@@ -22,9 +22,18 @@ export function findRequestOutage(ctx: OperationContext, request: Request): Prom
   return findRemoteOutage(ctx, [...(needsSource ? listRequestSources(request) : []), ...listRequestTargets(request)]);
 }
 
-/** For a claimed request, whose next step may need only one of its nodes. */
+/**
+ * For a claimed request, whose next step may need only one of its nodes. It does not wait for a node that the operator
+ * has removed from the settings, unless the target of a move may be running there.
+ */
 export function findOperationOutage(ctx: OperationContext, id: string, work: RequestOperation): Promise<Fault | null> {
-  return findRemoteOutage(ctx, listNeededStacks(ctx, id, work));
+  const record = ctx.deps.state.request.clones.get(id);
+  const isHandingOver = record?.fencedAtMs !== undefined && record.failed === undefined && !record.hasFollowed;
+  const needed = listNeededStacks(ctx, id, work);
+  return findRemoteOutage(
+    ctx,
+    needed.filter((stack) => isHandingOver || ctx.nodeNames.includes(getNodeName(stack))),
+  );
 }
 
 function listNeededStacks({ deps }: OperationContext, id: string, work: RequestOperation): readonly string[] {

@@ -1,7 +1,7 @@
 // Finds the data that the archives of a request leave out, so that approvers know what it will not bring back.
 import { describeUncoveredData } from '../../core/archive/partial.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
-import { readArchive, readArchiveGroup, requireArchiveTools } from '../archive/read-archive.ts';
+import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 export interface PartialArchive {
@@ -16,9 +16,7 @@ export async function listPartialArchives(deps: Dependencies, request: Request):
   const { archives } = requireArchiveTools(deps);
   const members =
     request.kind === 'Recover'
-      ? (await readArchiveGroup(archives, request.archive)).members.filter(({ stack }) =>
-          request.stacks.includes(stack),
-        )
+      ? (await readRequestedGroup(archives, request)).members.filter(({ stack }) => request.stacks.includes(stack))
       : [{ stack: request.stack, archive: request.archive }];
   const partial: PartialArchive[] = [];
   for (const { stack, archive } of members) {

@@ -9,7 +9,7 @@ import type { RequestedArchive, RequestSummary } from '../../core/request/summar
 import { listAffectedStacks, type Request } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { ArchiveStoreEntry } from '../../ports/archive-store.ts';
-import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
+import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
@@ -88,11 +88,13 @@ async function describeArchive(
   const parsed = request.kind === 'Recover' ? readManifest(bytes) : null;
   const group = parsed?.kind === 'group' ? parsed.manifest : null;
   const requested = request.kind === 'Recover' ? request.stacks : [];
-  const ids = group ? group.members.flatMap(({ stack, archive }) => (requested.includes(stack) ? archive : [])) : [id];
+  const isCombined = request.kind === 'Recover' && request.moreArchives !== undefined;
+  const members = isCombined ? (await readRequestedGroup(archives, request)).members : group?.members;
+  const ids = members ? members.flatMap(({ stack, archive }) => (requested.includes(stack) ? archive : [])) : [id];
   const manifests = [];
   for (const member of ids) manifests.push((await readArchive(archives, member)).manifest);
   const uncovered = manifests.flatMap((manifest) =>
-    describeUncoveredData(manifest).map((omission) => (group ? `${manifest.stack}: ${omission}` : omission)),
+    describeUncoveredData(manifest).map((omission) => (members ? `${manifest.stack}: ${omission}` : omission)),
   );
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
@@ -103,7 +105,10 @@ async function describeArchive(
     id,
     stacks: manifests.map(({ stack }) => stack),
     group: group?.group ?? null,
-    madeAtMs: group?.madeAtMs ?? manifests[0]?.madeAtMs ?? 0,
+    madeAtMs:
+      isCombined && manifests.length > 0
+        ? Math.min(...manifests.map(({ madeAtMs }) => madeAtMs))
+        : (group?.madeAtMs ?? manifests[0]?.madeAtMs ?? 0),
     sizeBytes: sizes.reduce((sum, size) => sum + size, 0),
     uncovered,
     drilledAtMs: isDrilled ? Math.min(...drills) : null,

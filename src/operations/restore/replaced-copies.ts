@@ -1,13 +1,17 @@
 // Keeps the old copy of a stack down after a move or recovery has put the stack on another node.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { probeNode } from '../runtime/node-outage.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
 
@@ -40,6 +44,18 @@ export function assertNotReplaced(deps: HoldStore, stack: string): void {
 export function markReplaced(deps: Dependencies, stack: string, replacedBy: string, reason: string): void {
   const hold: Hold = { kind: 'held', reason, sinceMs: deps.clock.nowMs(), untilMs: 0, service: '', because: 'moved' };
   deps.store.putHold(stack, { ...hold, replacedBy });
+}
+
+/** Ends the work that crash recovery would resume if the stack's node returned, and that would start the stack. */
+export function dropUnfinishedWork(deps: Dependencies, stack: string): void {
+  const { state, clock } = deps;
+  const fault = { code: 'RESTORE_FAILED', message: `${stack} was replaced before its restore ended` };
+  for (const restore of listUnfinishedRestores(deps).filter(({ plan }) => plan.target === stack)) {
+    state.request.switchLocks.delete(restore.id);
+    state.request.restores.put(restore.id, { ...restore, phase: 'failed', endedAtMs: clock.nowMs(), fault });
+  }
+  state.stack.quiesced.delete(stack);
+  state.stack.moveMarkers.delete(stack);
 }
 
 export const isActiveContainer = ({ state }: ObservedContainer): boolean =>
@@ -97,4 +113,26 @@ export async function stopReplacedCopies(
     });
   }
   return stopped;
+}
+
+/** A node that is wrongly taken for dead answers at once, and a dead one must not hold up the caller. */
+const ALIVE_TIMEOUT_MS = 3_000;
+
+/** Like `stopReplacedCopies`, on every node that has such a copy and answers. */
+export async function stopReachableCopies(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
+  const names = new Set([...listReplacements(ctx.deps).keys()].map(getNodeName));
+  const nodes = ctx.nodeNames.filter((name) => names.has(name)).map((name) => ctx.forNode(name));
+  const stopped = await Promise.all(
+    nodes.map(async (node) => {
+      if ((await probeNode(node, ALIVE_TIMEOUT_MS)) !== null) return [];
+      try {
+        return await stopReplacedCopies(node, await node.observer.observe('known'), signal);
+      } catch (error) {
+        // The next observation of the node tries again.
+        if (error instanceof Fault && isEngineUnavailable(error.code)) return [];
+        throw error;
+      }
+    }),
+  );
+  return stopped.flat();
 }

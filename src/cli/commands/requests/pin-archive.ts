@@ -43,6 +43,18 @@ export async function pinArchive(
   const check = { stacks: need.stacks, mayBeGone: kind === 'Purge', allowsUnknown };
   const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
+  if (given === 'latest' && document['node'] !== undefined && need.stacks.length > 1) {
+    // The stacks of a node need not form a group, so each gets the newest archive that holds it.
+    const latest = need.stacks.map((name) => findLatestArchive(inventory, { ...need, stacks: [name] }));
+    const newestFirst = [...new Set(latest)].sort((first, second) => second.madeAtMs - first.madeAtMs);
+    const [id, ...moreArchives] = newestFirst.map((archive) => archive.id);
+    if (inventory?.isComplete === false) warnings.push(describeDoubt(inventory));
+    return {
+      document: { ...document, archive: id, ...(moreArchives.length > 0 && { moreArchives }) },
+      facts: newestFirst.flatMap((archive) => formatArchiveFacts(toArchiveFacts(archive), service.nowMs())),
+      warnings,
+    };
+  }
 
   const archive =
     given === undefined
@@ -53,14 +65,16 @@ export async function pinArchive(
   if (archive === null)
     warnings.push('cannot confirm that the archive exists; the request stays pending until the controller has it');
   else if (archive.kind === 'damaged') warnings.push(`the archive cannot be read: ${archive.why}`);
-  if (archive !== null && !isFullId && inventory?.isComplete === false)
-    warnings.push(`${inventory.origin} may be outdated, incomplete or about another controller`);
+  if (archive !== null && !isFullId && inventory?.isComplete === false) warnings.push(describeDoubt(inventory));
   return {
     document: { ...document, archive: archive?.id ?? given },
     facts: archive && archive.kind !== 'damaged' ? formatArchiveFacts(toArchiveFacts(archive), service.nowMs()) : [],
     warnings,
   };
 }
+
+const describeDoubt = ({ origin }: ControllerInventory): string =>
+  `${origin} may be outdated, incomplete or about another controller`;
 
 async function chooseArchive(
   context: CommandContext,

@@ -112,6 +112,14 @@ export const Recover = Type.Object(
       description: 'the stacks of the group that are recovered',
     }),
     archive: Archive,
+    moreArchives: Type.Optional(
+      Type.Array(Archive, {
+        minItems: 1,
+        maxItems: 500,
+        uniqueItems: true,
+        description: 'further archives, for the stacks that `archive` does not hold',
+      }),
+    ),
     node: Type.Optional(Name),
     rename: Type.Optional(mapOf(StackId, StackId, 'a map of stacks to the names under which they are recovered')),
     ports: Type.Optional(
@@ -215,6 +223,11 @@ export function listReplacedStacks(request: Pick<Recover, 'stacks' | 'rename' | 
     return target !== stack && getProjectName(target) === getProjectName(stack);
   });
 }
+
+export const listRequestArchives = (request: Request): readonly string[] => [
+  ...(request.kind === 'Purge' || request.archive === undefined ? [] : [request.archive]),
+  ...(request.kind === 'Recover' ? (request.moreArchives ?? []) : []),
+];
 
 export const listRequestSources = (request: Request): readonly string[] =>
   request.kind === 'Recover' ? request.stacks : [request.stack];

@@ -73,7 +73,7 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
       { ...options, startedAtMs, completedPhases },
       async () => {
         if (operation === 'move')
-          await (isHandover ? moveToNode : moveStack)(ctx.forStack(stack), plan, {
+          await (isHandover ? moveToNode : moveStack)(isHandover ? ctx : ctx.forStack(stack), plan, {
             ...options,
             record: () => record,
             save,

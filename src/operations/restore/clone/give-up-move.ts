@@ -19,7 +19,10 @@ export function giveUpMove({ deps, nodeNames }: OperationContext, stack: string)
     markReplaced(deps, target, stack, `request ${id} was given up, and ${stack} runs instead`);
     state.request.clones.put(id, {
       ...record,
-      failed: { code: 'NODE_UNKNOWN', message: `the move was given up, because node ${getNodeName(target)} was removed` },
+      failed: {
+        code: 'NODE_UNKNOWN',
+        message: `the move was given up, because node ${getNodeName(target)} was removed`,
+      },
       returned: `restarted on its own data; anything that ${target} wrote is only on its node`,
     });
     return true;

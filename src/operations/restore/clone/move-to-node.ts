@@ -1,9 +1,11 @@
 // Moves a stack to another node. The source is stopped for good before the target starts, so only one ever writes.
+
 import { asFault, Fault } from '../../../core/fault.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
-import { deleteQuiesceRecords } from '../../backup/quiesce.ts';
+import { abandonMove, deleteQuiesceRecords } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
 import { createMovingHold } from '../../reconcile/request-holds.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
@@ -25,10 +27,18 @@ import { returnWrites } from './return-writes.ts';
 /** Throws a transient fault while it must wait, and is then called again. Every step can be repeated. */
 export async function moveToNode(parent: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
   const { stack, target } = plan;
-  const ctx = parent.forStack(stack);
+  // The operator removes a node that is gone for good from the settings.
+  const isSourceGone = !parent.nodeNames.includes(getNodeName(stack));
+  const ctx = isSourceGone ? parent : parent.forStack(stack);
   const { deps } = ctx;
   const { id, record, save, signal } = move;
   if (record().holds === undefined) save({ holdBefore: getCurrentHold(deps, stack), holds: deps.store.holds(stack) });
+  if (isSourceGone && (record().fencedAtMs === undefined || record().failed !== undefined)) {
+    deps.store.deleteHold(stack, 'held', '');
+    for (const hold of record().holds ?? []) deps.store.putHold(stack, hold);
+    abandonMove(ctx, stack);
+    throw new Fault('NODE_UNKNOWN', `cannot move ${stack}: its node is no longer in windlass.yaml`);
+  }
   if (record().switchedAtMs === undefined && record().failed === undefined)
     await handOver(ctx, plan, move).catch((error: unknown) => recordFailure(ctx, plan, move, error));
   const { failed } = record();
@@ -43,10 +53,16 @@ export async function moveToNode(parent: OperationContext, plan: ClonePlan, move
   const help = await describeReplacement(ctx, stack, target);
   deleteQuiesceRecords(ctx, stack);
   const applied = deps.store.applied(stack);
-  if (applied) await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
+  if (isSourceGone) deps.state.clearStack(stack, 'uninstall');
+  else if (applied) await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
   // The uninstall deleted the stack's state, including the hold.
   markReplaced(deps, stack, target, `the stack was moved to ${target}${help}`);
-  save({ source: { stack, state: `uninstalled; its volumes are orphaned${help}` } });
+  save({
+    source: {
+      stack,
+      state: `${isSourceGone ? 'left stopped on its removed node' : 'uninstalled; its volumes are orphaned'}${help}`,
+    },
+  });
 }
 
 async function handOver(ctx: OperationContext, plan: ClonePlan, move: MoveContext): Promise<void> {
@@ -104,7 +120,8 @@ async function recordFailure(ctx: OperationContext, plan: ClonePlan, move: MoveC
   const mayWrite =
     isFenced &&
     (deps.store.applied(target) !== null || listUnfinishedRestores(deps).some(({ plan }) => plan.target === target));
-  const interruption = await findInterruption(ctx, isFenced ? [target] : [stack, target], fault, move.signal);
+  const needed = (isFenced ? [target] : [stack, target]).filter((name) => ctx.nodeNames.includes(getNodeName(name)));
+  const interruption = await findInterruption(ctx, needed, fault, move.signal);
   if (interruption === null && !mayWrite) return move.save({ failed: { code: fault.code, message } });
   if (mayWrite && !move.signal.aborted)
     move.save({ source: { stack, state: `stays stopped until ${target} is ready or confirmed stopped: ${message}` } });
@@ -115,10 +132,9 @@ async function undoMove(ctx: OperationContext, plan: ClonePlan, move: MoveContex
   const { deps } = ctx;
   const { id, record, save, signal } = move;
   const { stack, target } = plan;
-  if (record().returned === undefined) {
-    deps.store.putHold(stack, createMovingHold(target, id, deps.clock.nowMs()));
-    save({ returned: await returnWrites(ctx, plan, move) });
-  }
+  // The target is gone, so the source no longer counts as replaced.
+  deps.store.putHold(stack, createMovingHold(target, id, deps.clock.nowMs()));
+  if (record().returned === undefined) save({ returned: await returnWrites(ctx, plan, move) });
   const { restartPolicies = {}, returned, holds = [] } = record();
   for (const { id: container } of await observeStack(ctx, stack)) {
     const policy = restartPolicies[container];

@@ -11,7 +11,7 @@ import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { SyntheticFile } from '../../../state/records/synthetic-commit.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
-import { readArchive, readArchiveGroup, requireArchiveTools } from '../../archive/read-archive.ts';
+import { readArchive, readRequestedGroup, requireArchiveTools } from '../../archive/read-archive.ts';
 import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
 import { OperationContext } from '../../context.ts';
 import { findClaimConflicts } from '../../reconcile/port-and-name-conflicts.ts';
@@ -24,7 +24,7 @@ import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.
 
 export type RecoverRequest = Pick<
   Recover,
-  'stacks' | 'archive' | 'node' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
+  'stacks' | 'archive' | 'moreArchives' | 'node' | 'rename' | 'ports' | 'skipIntegration' | 'images' | 'safety' | 'then'
 >;
 
 export type RecoverPlanResult =
@@ -62,7 +62,7 @@ export async function planRecover(
 ): Promise<RecoverPlanResult> {
   const { deps } = ctx;
   const { archives } = requireArchiveTools(deps);
-  const { members, edges } = await readArchiveGroup(archives, request.archive);
+  const { members, edges } = await readRequestedGroup(archives, request);
   const parsedByStack = new Map<string, ParsedArchive>();
   for (const { stack, archive } of members)
     if (request.stacks.includes(stack)) parsedByStack.set(stack, await readArchive(archives, archive));

@@ -82,7 +82,8 @@ export async function recover(
         const fault = asFault(error, 'RESTORE_FAILED');
         // These failures are temporary. Leave the stack waiting, so that the resumed recovery retries it.
         if (signal.aborted || isTransientRestoreError(fault.code) || fault.code === 'LOCK_HELD') throw fault;
-        const outage = getNodeName(target) === LOCAL_NODE ? null : await findNodeOutage(ctx, [target]);
+        const node = getNodeName(target);
+        const outage = node !== LOCAL_NODE && ctx.nodeNames.includes(node) ? await findNodeOutage(ctx, [target]) : null;
         if (outage) throw outage;
         updateOutcome(target, { state: 'failed', message: redact(fault.message) });
       }
