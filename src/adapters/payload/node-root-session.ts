@@ -1,9 +1,8 @@
 // Keeps one helper container with the node's root directory for a series of commands, because a switch runs dozens of
 // them while the services are down.
-import type { HelperContainers, HelperResult, HelperSession } from '../docker/helper/helper-containers.ts';
 
-/** Where the commands find the node's root directory. */
-export const NODE_ROOT = '/node';
+import type { HelperContainers, HelperResult, HelperSession } from '../docker/helper/helper-containers.ts';
+import { NODE_ROOT } from '../files/remote/read-session.ts';
 
 const IDLE_MS = 10_000;
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
@@ -24,7 +23,7 @@ export class NodeRootSession {
   async run(command: readonly string[], signal: AbortSignal): Promise<HelperResult> {
     clearTimeout(this.#idleTimer);
     this.#running++;
-    this.#current ??= this.#open();
+    this.#current = this.#current?.then((session) => (session.isConnected() ? session : this.#open())) ?? this.#open();
     const opening = this.#current;
     try {
       return await (await opening).run({ command, signal, timeoutMs: COMMAND_TIMEOUT_MS });
@@ -34,7 +33,7 @@ export class NodeRootSession {
       const session = await opening.catch(() => null);
       if (session) this.#interrupted.add(session);
       // Only the removal of its container stops a command.
-      await session?.close();
+      await session?.kill().catch(() => {});
       throw error;
     } finally {
       if (--this.#running === 0) this.#idleTimer = setTimeout(() => this.close(), IDLE_MS).unref();
@@ -56,12 +55,10 @@ export class NodeRootSession {
   }
 
   async #open(): Promise<HelperSession> {
-    const session = await this.#helpers.open([{ source: '/', target: NODE_ROOT, readOnly: false }]);
-    // The node answers again, so this removal reaches it.
     for (const interrupted of this.#interrupted) {
-      await interrupted.close();
+      await interrupted.kill();
       this.#interrupted.delete(interrupted);
     }
-    return session;
+    return await this.#helpers.open([{ source: '/', target: NODE_ROOT, readOnly: false }]);
   }
 }

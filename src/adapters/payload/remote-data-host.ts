@@ -1,11 +1,13 @@
 // The data host of an engine with a file system of its own. GNU programs in a helper container act on the node's root.
+
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/state/bind-mounts.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { HelperResult } from '../docker/helper/helper-containers.ts';
+import { NODE_ROOT } from '../files/remote/read-session.ts';
 import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
-import { NODE_ROOT, type NodeRootSession } from './node-root-session.ts';
+import type { NodeRootSession } from './node-root-session.ts';
 import { isNoSpaceMessage } from './tar-command.ts';
 
 /** The kernel's limit. */

@@ -1,8 +1,10 @@
 // Records where a backup's data came from, so that retention can tell new storage from the storage of earlier backups.
+
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isTmpfsVolume } from '../restore/plan/discards.ts';
+import { getNodePaths } from './capture/host-roots.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
 
 /** `hasDumps` is set if a volume that is not captured holds the data that the dumps were made from. */
@@ -22,7 +24,7 @@ export async function describeDataOrigin(
   for (const { identity, source } of captured) {
     if (source.kind !== 'folder' || identity.file !== undefined) continue;
     // A folder that only a helper container can read is still compared by its size.
-    const info = await hostFiles.inspect(source.path).catch(() => null);
+    const info = await (await getNodePaths({ hostFiles })).inspect(source.path).catch(() => null);
     if (info?.createdAtMs !== undefined) createdAt.set(toDataKey(identity), new Date(info.createdAtMs).toISOString());
   }
   const [restore] = state.request.restores

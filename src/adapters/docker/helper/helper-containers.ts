@@ -47,6 +47,10 @@ export interface HelperResult {
 /** A running container. A command in it is about ten times faster than a new container. */
 export interface HelperSession {
   run(command: HelperCommand): Promise<HelperResult>;
+  /** False once the connection has closed, after which the container is about to end. */
+  isConnected(): boolean;
+  /** Removes the container even if a command is running. Throws the engine's error. */
+  kill(): Promise<void>;
   /** Never throws. */
   close(): Promise<void>;
 }
@@ -77,14 +81,15 @@ export class HelperContainers {
     const body = buildCreateRequest(await this.image.ensure(), binds, this.#owner);
     let lifeline: IncomingMessage | null = null;
     let hasLostCommand = false;
+    const kill = async (): Promise<void> => {
+      lifeline?.destroy();
+      const query = { force: true, v: true };
+      await client.send({ method: 'DELETE', path, query, accept: [404, 409], deadlineMs: REMOVE_TIMEOUT_MS });
+    };
     const close = async (): Promise<void> => {
       lifeline?.destroy();
       // A command whose end is unknown may be in the middle of a write. The container removes itself.
-      if (hasLostCommand) return;
-      const query = { force: true, v: true };
-      await client
-        .send({ method: 'DELETE', path, query, accept: [404, 409], deadlineMs: REMOVE_TIMEOUT_MS })
-        .catch(() => {});
+      if (!hasLostCommand) await kill().catch(() => {});
     };
     try {
       await client.send({ method: 'POST', path: '/containers/create', query: { name }, body });
@@ -106,7 +111,7 @@ export class HelperContainers {
         hasLostCommand = true;
         throw error;
       });
-    return { run, close };
+    return { run, isConnected: () => lifeline?.destroyed === false, kill, close };
   }
 
   /** The programs of BusyBox have the same names, but not the options that make a write safe. */

@@ -1,14 +1,20 @@
 // Confines backups and restores of host paths to the roots that windlass.yaml allows. Both git and archives can name
 // any path, so the check uses real paths and runs for a restore too.
+
 import { basename, dirname, join } from 'node:path';
+import type { HostPaths } from '../../../ports/host-files.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isAtOrBelow } from '../../overlay/paths.ts';
 
 type Host = Pick<Dependencies, 'hostFiles' | 'settings' | 'archives'>;
 
+/** Mounted data is on the node, even below a path such as the overlay, which `hostFiles` looks up on the controller. */
+export const getNodePaths = async ({ hostFiles }: Pick<Host, 'hostFiles'>): Promise<HostPaths> =>
+  (await hostFiles.getSides?.())?.node ?? hostFiles;
+
 /** Resolves the links in the part of `path` that exists. Throws if one of them is dangling. */
 export async function resolveRealPath(host: Pick<Host, 'hostFiles'>, path: string): Promise<string> {
-  const info = await host.hostFiles.inspect(path);
+  const info = await (await getNodePaths(host)).inspect(path);
   if (info) return info.realPath;
   return path === dirname(path) ? path : join(await resolveRealPath(host, dirname(path)), basename(path));
 }

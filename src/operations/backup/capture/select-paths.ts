@@ -20,7 +20,7 @@ import { readPins } from '../../overlay/pins.ts';
 import { getProjectDir, getProjectPath, getTreeDir } from '../../resolve/paths.ts';
 import { getDecryptedDir } from '../../sops/plaintext.ts';
 import { CAPTURED, type CaptureInput, type DataLocation, escapeTarGlob, excluded, uncovered } from './data-location.ts';
-import { findHostPathObstacle, resolveRealPath } from './host-roots.ts';
+import { findHostPathObstacle, getNodePaths, resolveRealPath } from './host-roots.ts';
 import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
 
 const STAT_TIMEOUT_MS = 5_000;
@@ -101,7 +101,7 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
 async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Verdict | null> {
   const { deps } = input;
   const { hostPath, location } = mounted;
-  if ((await deps.hostFiles.stat(hostPath).catch(() => null))?.kind === 'other') return null;
+  if ((await (await getNodePaths(deps)).stat(hostPath).catch(() => null))?.kind === 'other') return null;
   // A cold backup ignores the selection of what the stack owns.
   const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
   if (matchesAnyGlob(optOuts, location)) return excluded('excluded', `${location.kind} ${location.name} is excluded`);
@@ -132,7 +132,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   const isListed = (settings.hostPaths ?? []).some((listed) => isAtOrBelow(hostPath, cleanPath(listed)));
   if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
   const isRead = !isOnHost || (isListed && !matchesAnyGlob(input.optOuts, location));
-  const stat = isRead ? await deps.hostFiles.stat(hostPath) : await tryStat(input, hostPath);
+  const stat = isRead ? await (await getNodePaths(deps)).stat(hostPath) : await tryStat(input, hostPath);
   if (stat?.kind === 'other') return skip(null);
   const tracked = subject.stack.files.find((file) => file.path === path && file.mode !== '120000');
   const isFile = stat ? stat.kind === 'file' : tracked !== undefined;
@@ -197,7 +197,9 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
 /** A path that the backup does not read must not fail or block it, even if it is on a share that hangs. */
 const tryStat = ({ deps }: CaptureInput, path: string) =>
   Promise.race([
-    deps.hostFiles.stat(path).catch(() => null),
+    getNodePaths(deps)
+      .then((paths) => paths.stat(path))
+      .catch(() => null),
     once(AbortSignal.timeout(STAT_TIMEOUT_MS), 'abort').then(() => null),
   ]);
 
