@@ -31,8 +31,10 @@ export async function resolveStackArguments(
   const isRequest = command.path[0] === 'request';
   let opened: Promise<OpenedApp | null> | undefined;
   let hasNodes: Promise<boolean> | undefined;
-  const resolve = async (address: string): Promise<readonly string[]> => {
-    if (!STACK_ADDRESS.test(address)) return [address];
+  const selectedNode = isRequest ? undefined : textFlag(flags, 'node');
+  const resolve = async (written: string): Promise<readonly string[]> => {
+    if (!STACK_ADDRESS.test(written)) return [written];
+    const address = selectedNode === undefined || written.includes('@') ? written : `${written}@${selectedNode}`;
     const { name, node } = parseStackAddress(address);
     const literal = isRequest || node === null ? address : formatStackId(name, node);
     if (name !== 'root') {

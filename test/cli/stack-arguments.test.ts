@@ -52,15 +52,16 @@ describe('a bare name', () => {
     expect(listApplied()).toEqual([]);
     await run('apply --stack shop@local --yes');
     expect(listApplied()).toEqual(['shop']);
-    await run('apply shop@attic --yes');
+    await run('apply shop --node attic --yes');
+    expect(listApplied()).toEqual(['shop', 'shop@attic']);
     for (const line of ['stack stop shop', 'prune shop', 'rollback shop', 'vault rm A --scope stack/shop --yes'])
       expect(await run(line)).toMatchObject({
         code: EXIT.usage,
-        err: expect.stringContaining('shop@attic, shop@local'),
+        err: expect.stringContaining('shop@local, shop@attic'),
       });
     await expect(new App(sim.deps).stacks.resolveAddress({ address: 'shop' })).rejects.toMatchObject({
       code: 'USAGE',
-      data: { candidates: ['shop@attic', 'shop@local'] },
+      data: { candidates: ['shop@local', 'shop@attic'] },
     });
   });
 

@@ -45,7 +45,7 @@ export async function resolveAddress(
   const copies = options.selectsCopies ? fleet?.copies?.get(first) : undefined;
   if (copies && matches.every((id) => copies.includes(id))) return copies.filter((id) => matches.includes(id));
   const candidates = matches.map(formatStackAddress);
-  throw new Fault('USAGE', `several stacks are named ${name}; specify one of ${candidates.join(', ')}`, {
+  throw new Fault('USAGE', `several stacks are named ${name}; address one as ${name}@NODE`, {
     data: { candidates },
   });
 }

@@ -102,12 +102,13 @@ function quotePath(path: string): string {
 }
 
 /** Names each file, because `git add .` could commit secrets and data. `-f` is for a .gitignore that lists what to keep. */
-export function formatNextCommands(folder: string, uncommitted: readonly string[]): string {
+export function formatNextCommands(folder: string, uncommitted: readonly string[], hasNodes: boolean): string {
   const commit = `git add -f ${uncommitted.map(quotePath).join(' ')} && git commit -m "Add Windlass"`;
   return [
     'Next:',
     ...(folder === '.' ? [] : [`cd ${quotePath(folder)}`]),
     ...(uncommitted.length > 0 ? [commit] : []),
+    ...(hasNodes ? ['windlass nodes   # after you have added them to windlass.yaml'] : []),
     'windlass apply --source . --overlay .',
   ].join('\n  ');
 }

@@ -88,7 +88,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
         ? `Wrote ${files.map((file) => escapeInvisible(file)).join(', ')}\n`
         : 'fleet.yaml is up to date.\n',
     );
-  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted]));
+  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted], report.nodes.length > 0));
   return EXIT.done;
 }
 
