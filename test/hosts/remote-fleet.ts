@@ -1,0 +1,133 @@
+// A temporary fleet whose nodes are test hosts: a repository with signers, a windlass.yaml, the CLI and a controller.
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { stringify } from 'yaml';
+import type { Condition } from '../../src/core/status/condition.ts';
+import { SigningFixture } from '../cli/signing-fixture.ts';
+import { type CommandOutput, until } from '../e2e/fleet.ts';
+import { PROGRAM } from '../program.ts';
+import type { NodeSettings } from './host.ts';
+import { readIfExists } from './processes.ts';
+
+const SETTLE = ['--settle', '500ms'];
+
+export class RemoteFleet {
+  readonly #clone = new SigningFixture();
+  readonly state = this.#clone.file('state');
+  /** The output of all controllers so far. */
+  log = '';
+  #controller: ChildProcess | null = null;
+
+  constructor(nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string }>>) {
+    const url = this.#clone.file('fleet.git');
+    this.#clone.sh('git', 'init', '-q', '--bare', '-b', 'main', url);
+    this.#clone.git('remote', 'add', 'origin', url);
+    const config = { apiVersion: 'windlass/v1', kind: 'Controller', state: this.state, nodes };
+    writeFileSync(this.#clone.file('windlass.yaml'), stringify({ ...config, sources: [{ url, poll: '1s' }] }));
+  }
+
+  /** Writes, commits and pushes; a null text removes the path. Returns the commit. */
+  push(files: Readonly<Record<string, string | null>> = {}): string {
+    for (const [path, text] of Object.entries(files)) {
+      const file = this.#clone.pathInClone(path);
+      mkdirSync(dirname(file), { recursive: true });
+      if (text === null) rmSync(file, { recursive: true });
+      else writeFileSync(file, text);
+    }
+    this.#clone.git('add', '--all');
+    if (Object.keys(files).length > 0) this.#clone.git('commit', '-q', '-m', 'Change');
+    this.#clone.git('push', '-q', 'origin', 'main');
+    return this.#clone.git('rev-parse', 'HEAD');
+  }
+
+  /** Pushes a policy that requires two signers, and anchors the controller to it. */
+  async initTrust(): Promise<void> {
+    const admins = ['anna', 'bert', 'cleo'].flatMap((name) => [
+      '--admin',
+      `${name}=${this.#clone.file(`${name}.pub`)}`,
+    ]);
+    this.#clone.signAs('anna');
+    const { out } = requireSuccess(await this.#clone.windlass(['trust', 'init', ...admins, '--threshold', '2']));
+    appendFileSync(this.#clone.file('windlass.yaml'), out);
+    this.push();
+  }
+
+  /** Signs a request, has two others approve it, and pushes it. */
+  async submitRequest(id: string, ...args: readonly string[]): Promise<void> {
+    requireSuccess(await this.#clone.runAs('anna', 'request', ...args, '--reason', 'a test', '--id', id));
+    for (const name of ['bert', 'cleo'] as const) requireSuccess(await this.#clone.runAs(name, 'approve', id));
+    this.push();
+  }
+
+  windlass(...args: readonly string[]): Promise<CommandOutput> {
+    const options = { cwd: this.#clone.folder, timeout: 120_000 };
+    return new Promise((resolve) => {
+      execFile(process.execPath, [PROGRAM, ...args, ...SETTLE], options, (error, out, err) =>
+        resolve({ code: error ? Number(error.code ?? -1) : 0, out, err }),
+      );
+    });
+  }
+
+  async readJson<T>(...args: readonly string[]): Promise<T> {
+    const { out, err } = await this.windlass(...args, '-o', 'json');
+    if (out === '') throw new Error(`windlass ${args.join(' ')} printed no result: ${err}`);
+    return JSON.parse(out);
+  }
+
+  /** Returns one condition of every stack, by the stack's ID. */
+  async readConditions(type: Condition['type']): Promise<Record<string, Condition | undefined>> {
+    const stacks = await this.readJson<{ name: string; conditions: Condition[] }[]>('get');
+    return Object.fromEntries(stacks.map(({ name, conditions }) => [name, conditions.find((c) => c.type === type)]));
+  }
+
+  async waitForReady(revision: string, ...stacks: readonly string[]): Promise<void> {
+    await this.waitFor(
+      () => this.readConditions('Ready'),
+      (ready) => stacks.every((stack) => ready[stack]?.status === 'True' && ready[stack].revision === revision),
+    );
+  }
+
+  /** Adds the controller's log to the error of a timeout. */
+  waitFor<T>(probe: () => T | Promise<T>, isDone: (value: T) => boolean, timeoutMs = 90_000): Promise<T> {
+    return until(probe, isDone, timeoutMs).catch((error: unknown) => {
+      throw new Error(`${error}\nthe controller's log:\n${this.log.slice(-6_000)}`);
+    });
+  }
+
+  startController(env: Readonly<Record<string, string>> = {}, nodeArgs: readonly string[] = []): void {
+    const command = [process.execPath, ...nodeArgs, PROGRAM, 'run', ...SETTLE];
+    const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
+      cwd: this.#clone.folder,
+      env: { ...process.env, ...env },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.log += chunk));
+    this.#controller = child;
+  }
+
+  isControllerPaused(): boolean {
+    return /^State:\s+T/m.test(readIfExists(`/proc/${this.#controller?.pid}/status`));
+  }
+
+  resumeController(): void {
+    this.#controller?.kill('SIGCONT');
+  }
+
+  /** Kills only the controller, so its children are left behind as after a crash. */
+  async killController(): Promise<void> {
+    if (this.#controller?.kill('SIGKILL')) await once(this.#controller, 'exit');
+    this.#controller = null;
+  }
+
+  async dispose(): Promise<void> {
+    await this.killController();
+    this.#clone.close();
+  }
+}
+
+function requireSuccess<T extends CommandOutput>(output: T): T {
+  if (output.code !== 0) throw new Error(`the command exited with ${output.code}: ${output.out}${output.err}`);
+  return output;
+}
