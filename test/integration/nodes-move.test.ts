@@ -78,7 +78,7 @@ async function expectCompleteMove(): Promise<void> {
   // Polling the CLI would slow the controller down.
   const ended = new RegExp(`request ${REQUEST} (succeeded|failed|indeterminate|refused)`);
   await fleet.waitFor(() => ended.test(fleet.log), Boolean, 150_000);
-  expect(await fleet.readJson('requests', REQUEST), fleet.log).toMatchObject({ state: 'succeeded' });
+  expect(await fleet.readJson('requests', REQUEST), fleet.log).toMatchObject({ snapshot: { state: 'succeeded' } });
   await waitForWrites(target);
 
   const acknowledged = [...(await listAcknowledged(source)), ...(await listAcknowledged(target))];
