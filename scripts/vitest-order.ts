@@ -6,6 +6,8 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** Approximate durations in a full run, for the files that take 20 seconds or more. */
 const SECONDS: Readonly<Record<string, number>> = {
   'integration/install': 250,
+  'integration/nodes-move': 200,
+  'integration/nodes': 150,
   'integration/gitea-recovery': 150,
   'e2e/round-trip': 131,
   'integration/restore': 124,

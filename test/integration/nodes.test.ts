@@ -16,7 +16,6 @@ const STACK_HEADER = 'apiVersion: windlass/v1\nkind: Stack\n';
 
 const FLEET = `apiVersion: windlass/v1
 kind: Fleet
-discover: ["hosts/*/*/", "stacks/*/"]
 nodeFolders: ["hosts/*/"]
 nodes:
   attic: { vars: { FLOOR: top } }
@@ -215,7 +214,10 @@ describe('the fleet', () => {
       (conditions) => [SITE, AGENT].every((name) => conditions[`${name}@cellar`]?.status === 'True'),
     );
     expect(stalled[`${SITE}@attic`]?.status).toBe('False');
-    expect([await cellar.docker('ps', '--all', '--quiet'), await cellar.docker('volume', 'ls', '-q')]).toEqual(['', '']);
+    expect([await cellar.docker('ps', '--all', '--quiet'), await cellar.docker('volume', 'ls', '-q')]).toEqual([
+      '',
+      '',
+    ]);
 
     const accepted = await fleet.windlass('nodes', 'accept', 'cellar', '--yes');
     expect(accepted.code, accepted.err).toBe(0);
