@@ -1,5 +1,5 @@
 // Tests on the simulator that backups, restores, drills and purges touch only the node of their stack.
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BackupSchedule } from '../../../src/controller/backup-schedule.ts';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -144,6 +144,17 @@ describe('a stack with a namesake on another node', () => {
     await world.sim.run(unquiesceStack(world.ctx, 'shop@attic', never));
     expect(attic.container('shop-web-1').state).toBe('running');
   });
+});
+
+it("ignores the controller's free space only for a node with its own file system", async () => {
+  await deployFleet();
+  const archive = await backUp('shop@attic');
+  vi.spyOn(world.archives, 'freeBytes').mockResolvedValue(0);
+  expect((await faultOf(restoreStack('shop@attic', archive))).code).toBe('ARCHIVE_NO_SPACE');
+  vi.spyOn(world.ctx.forNode('attic').deps, 'sharesFileSystem').mockResolvedValue(false);
+  world.node('attic').data.set('shop_data', 'damaged');
+  await restoreStack('shop@attic', archive);
+  expect(readShops()).toEqual(['rows of local', 'rows of attic']);
 });
 
 describe('apps that fleet.yaml places on a node', () => {
