@@ -1,23 +1,37 @@
 // Replaces the stack names that a requester typed with IDs, so that the signed request names each node.
+import { formatStackAddress, matchStackAddress } from '../../core/state/stack-address.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import { type ControllerInventory, listKnownStacks } from './known-archives.ts';
 
 type Document = Readonly<Record<string, unknown>>;
 
 const normalize = (stack: string): string => formatStackId(getProjectName(stack), getNodeName(stack));
 
-/** Throws UsageError for a bare name that exists on several nodes. A name that is not known stays as it is. */
-export function pinStackIds(document: Document, inventory: ControllerInventory | null): Document {
+/**
+ * `lists` hold stack IDs, and the first that has a name decides. Throws UsageError for a bare name that it has on
+ * several nodes. A name that no list has stays as it is.
+ */
+export function pinStackIds(document: Document, lists: readonly (readonly string[])[]): Document {
   const { kind, stack, stacks, target, node, rename, ports } = document;
+  // Git may already declare the stack on its new node, which cannot be where it comes from.
+  const keepsName = kind !== 'Restore' && rename === undefined && (target === undefined || target === stack);
+  const isSource = (id: string): boolean => !keepsName || getNodeName(id) !== node;
+  const resolveName = (name: string): string => {
+    if (name.includes('@')) return normalize(name);
+    for (const list of lists) {
+      const match = chooseMatch(name, list.filter(isSource));
+      if (match !== undefined) return match;
+    }
+    return name;
+  };
   const placeTarget = (name: string, source: string): string =>
     node !== undefined || name.includes('@') ? name : formatStackId(name, getNodeName(source));
   if (kind !== 'Recover') {
-    const source = resolveName(String(stack), inventory);
+    const source = resolveName(String(stack));
     return { ...document, stack: source, ...(typeof target === 'string' && { target: placeTarget(target, source) }) };
   }
   const sources = (stacks as readonly string[]).flatMap((name) =>
-    name.startsWith('*@') ? listNodeStacks(getNodeName(name), inventory) : resolveName(name, inventory),
+    name.startsWith('*@') ? listNodeStacks(getNodeName(name), lists) : resolveName(name),
   );
   const pinKeys = <T>(map: unknown, pinValue: (value: T, source: string) => T): Record<string, T> =>
     Object.fromEntries(
@@ -34,21 +48,15 @@ export function pinStackIds(document: Document, inventory: ControllerInventory |
   };
 }
 
-/** A stack that exists now takes precedence over one that only has archives, such as the old copy after a move. */
-const resolveName = (name: string, inventory: ControllerInventory | null): string =>
-  chooseMatch(name, inventory?.stacks ?? []) ?? chooseMatch(name, listKnownStacks(inventory)) ?? normalize(name);
-
 function chooseMatch(name: string, known: readonly string[]): string | undefined {
-  const matches = known.filter((id) => getProjectName(id) === name);
+  const matches = matchStackAddress(name, known);
   if (matches.length <= 1) return matches[0];
-  const spelled = matches.map((id) => `${name}@${getNodeName(id)}`).sort();
-  throw new UsageError(`stack ${name} exists on several nodes\n  help     name one of ${spelled.join(', ')}`);
+  const choices = matches.map(formatStackAddress).join(', ');
+  throw new UsageError(`stack ${name} exists on several nodes\n  help     name one of ${choices}`);
 }
 
-function listNodeStacks(node: string, inventory: ControllerInventory | null): readonly string[] {
-  const stacks = (inventory?.stacks ?? []).filter((id) => getNodeName(id) === node).sort();
-  if (stacks.length > 0) return stacks;
-  throw new UsageError(
-    `${inventory?.origin ?? 'this clone'} lists no stack on node ${node}\n  help     name the stacks, such as --stacks shop@${node}`,
-  );
+function listNodeStacks(node: string, lists: readonly (readonly string[])[]): readonly string[] {
+  const stacks = lists.map((list) => list.filter((id) => getNodeName(id) === node)).find((list) => list.length > 0);
+  if (stacks) return stacks.toSorted();
+  throw new UsageError(`no stack is known on node ${node}\n  help     name the stacks, such as --stacks shop@${node}`);
 }

@@ -1,12 +1,14 @@
 // Turns the archive of a new request into a full ID, and checks it and the stacks before anything is signed.
 
 import type { CloneService } from '../../../app/clone/clone-service.ts';
+import { listDeclaredStacks } from '../../../app/clone/declared-stacks.ts';
 import {
   type ArchiveNeed,
   type ControllerInventory,
   findArchive,
   findLatestArchive,
   listCandidates,
+  listKnownStacks,
 } from '../../../app/clone/known-archives.ts';
 import { checkStacks } from '../../../app/clone/known-stacks.ts';
 import { pinStackIds } from '../../../app/clone/pin-stack-ids.ts';
@@ -35,7 +37,10 @@ export async function pinArchive(
   typed: RequestDocument,
 ): Promise<PinnedRequest> {
   const inventory = await readInventory(context, service, commit, typed['archive']);
-  const document = pinStackIds(typed, inventory);
+  const checkout = inventory?.isComplete ? undefined : await context.checkout?.(service.clone.folder);
+  const declared = checkout ? listDeclaredStacks(checkout, await context.bundled()) : [];
+  // A stack that exists now takes precedence over one that only has archives, such as the old copy after a move.
+  const document = pinStackIds(typed, [inventory?.stacks ?? [], declared, listKnownStacks(inventory)]);
   const { kind, stack, stacks = [stack], archive: given } = document;
   const need: ArchiveNeed = { stacks: stacks as readonly string[], acceptsGroup: kind === 'Recover' };
   const isFullId = typeof given === 'string' && given.length === 64;
