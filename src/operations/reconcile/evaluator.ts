@@ -114,6 +114,8 @@ export class StackEvaluator {
     return evaluations.map((evaluation) => {
       if (evaluation.kind !== 'evaluated' || (evaluation.diff.changes.length === 0 && !dataFaults.has(evaluation.name)))
         return evaluation;
+      // Nothing deploys a replaced copy, and its hold says what git must change.
+      if (this.#deps.store.holds(evaluation.name).some(({ replacedBy }) => replacedBy !== undefined)) return evaluation;
       const fault =
         findForbiddenChange(evaluation) ??
         dataFaults.get(evaluation.name) ??
