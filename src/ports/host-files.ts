@@ -44,6 +44,11 @@ export interface HostPaths {
   walk(path: string): AsyncIterable<HostEntry>;
 }
 
+export interface HostSides {
+  readonly controller: HostPaths;
+  readonly node: HostPaths;
+}
+
 /** The allowed directories are the controller's. Every other path is the node's. */
 export interface HostFiles extends HostPaths {
   /** A directory laid out like the repository, typically the old checkout. */
@@ -53,5 +58,5 @@ export interface HostFiles extends HostPaths {
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
   read(path: string, maxBytes: number): Promise<Uint8Array>;
   /** Gives access to any path on either host. Null or absent if the node shares the controller's file system. */
-  getSides?(): Promise<{ readonly controller: HostPaths; readonly node: HostPaths } | null>;
+  getSides?(): Promise<HostSides | null>;
 }

@@ -5,7 +5,7 @@ import { Fault } from '../../core/fault.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import type { HostPaths } from '../../ports/host-files.ts';
+import type { HostPaths, HostSides } from '../../ports/host-files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
@@ -37,15 +37,15 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
   );
   if (adopted.length === 0) return null;
   // The old checkout is on the node, even if the controller's overlay has the same path.
-  const remote = (await deps.hostFiles.getSides?.())?.node;
+  const sides = await deps.hostFiles.getSides?.();
   const workingDir = adopted.find((container) => !isAtOrBelow(container.workingDir, tree))?.workingDir;
-  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree, remote) : null;
+  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree, sides) : null;
   if (lostVariables) return lostVariables;
 
   const losses: string[] = [];
   let overlay: string | null = null;
   for (const move of await listMoves(evaluated, adopted, tree)) {
-    const loss = await describeLoss(deps, evaluated, move, remote ?? deps.hostFiles);
+    const loss = await describeLoss(deps, evaluated, move, sides?.node ?? deps.hostFiles);
     if (loss === null) continue;
     losses.push(`${move.from} (${loss}) would be replaced by ${move.to}`);
     overlay ??= findCheckoutRoot(move.from, move.path);
@@ -53,7 +53,7 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
   if (losses.length === 0) return null;
   const useOverlay = overlay ? { overlay, cure: `run again with --overlay ${overlay}` } : {};
   return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
-    data: { stack: name, ...(remote ? { cure: MOVE_ON_NODE } : useOverlay) },
+    data: { stack: name, ...(sides ? { cure: MOVE_ON_NODE } : useOverlay) },
   });
 }
 
@@ -62,14 +62,14 @@ async function checkDotenv(
   evaluated: EvaluatedStack,
   workingDir: string,
   tree: string,
-  remote: HostPaths | undefined,
+  sides: HostSides | null | undefined,
 ): Promise<Fault | null> {
   const { name, stack, resolved } = evaluated;
   const { hostFiles } = deps;
   const folder = relative(tree, resolved.desired.projectDir);
   const dotenv = join(workingDir, '.env');
   // A Compose client on the controller may have started the project on the node.
-  const host = remote && (await remote.stat(dotenv)) ? remote : hostFiles;
+  const host = sides && (await sides.node.stat(dotenv)) ? sides.node : (sides?.controller ?? hostFiles);
   const previous = await host.stat(dotenv);
   if (previous?.kind !== 'file' || (await host.inspect(dotenv))?.isEmpty) return null;
   const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
@@ -83,7 +83,7 @@ async function checkDotenv(
     const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true, host };
     if ((await findLocalData(deps, query)).length === 0) return null;
   }
-  const overlay = isTracked || host === remote ? null : findCheckoutRoot(workingDir, folder);
+  const overlay = isTracked || host === sides?.node ? null : findCheckoutRoot(workingDir, folder);
   const useVars =
     'set each variable in `vars` ("" for an empty value); for a secret, run `windlass vault set KEY` and use `ref+vault://KEY`';
   return new Fault(

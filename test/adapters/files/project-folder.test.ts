@@ -22,8 +22,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { ProjectFolders } from '../../../src/adapters/files/project-folder.ts';
+import { RemoteFolders } from '../../../src/adapters/files/remote/remote-folders.ts';
+import { RemoteNode } from '../../../src/adapters/files/remote/remote-node.ts';
 import { Fault } from '../../../src/core/fault.ts';
-import type { FileToWrite, Written } from '../../../src/ports/files.ts';
+import type { Files, FileToWrite, Written } from '../../../src/ports/files.ts';
+import { createDirectHelpers } from './direct-helpers.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'windlass-files-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -31,7 +34,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 let directory = '';
 let state = '';
 let count = 0;
-let files: ProjectFolders;
+let files: Files;
 beforeEach(() => {
   count += 1;
   state = join(root, `state-${count}`);
@@ -39,6 +42,21 @@ beforeEach(() => {
   mkdirSync(dirname(directory), { recursive: true });
   files = new ProjectFolders(state);
 });
+
+/** The rules hold alike for a folder on this host and for one that is reached through helper containers. */
+function describeOnBothHosts(title: string, defineTests: (isRemote: boolean) => void): void {
+  describe(title, () => defineTests(false));
+  describe(`${title}, on a remote node`, () => {
+    beforeEach(() => {
+      const { helpers } = createDirectHelpers();
+      const node = new RemoteNode({ node: 'attic', helpers, stateDir: state, listTracked: () => [] });
+      // Both hosts are this one here, so the controller's copy would overwrite the node's files.
+      files = new RemoteFolders(node, Object.assign(files, { materialize: async () => ({}) }));
+      return () => node.close();
+    });
+    defineTests(true);
+  });
+}
 
 const objects = new Map<string, Buffer>();
 function blob(text: string | Buffer): string {
@@ -90,7 +108,7 @@ function listAll(): readonly string[] {
   return (readdirSync(directory, { recursive: true }) as string[]).sort();
 }
 
-describe('writing a revision', () => {
+describeOnBothHosts('writing a revision', () => {
   test('creates files, executables, links and their parent folders', async () => {
     const written = await write({
       'compose.yaml': 'a',
@@ -228,7 +246,7 @@ describe('writing a revision', () => {
   });
 });
 
-describe('a file that is written in place', () => {
+describeOnBothHosts('a file that is written in place', () => {
   test('keeps its inode, growing and shrinking', async () => {
     let before = await write({ conf: ['one', '100644', true] });
     const inode = readInode('conf');
@@ -249,7 +267,7 @@ describe('a file that is written in place', () => {
   });
 });
 
-describe('only what Windlass wrote is removed', () => {
+describeOnBothHosts('only what Windlass wrote is removed', () => {
   test('a file deleted in git is removed, along with emptied folders', async () => {
     const before = await write({ 'a/b/c': '1', 'a/d': '2', e: '3' });
     expect(Object.keys(await write({ e: '3' }, before))).toEqual(['e']);
@@ -309,7 +327,7 @@ function writeIn(path: string, text: string): void {
   writeFileSync(inProject(path), text);
 }
 
-describe('data that a service wrote', () => {
+describeOnBothHosts('data that a service wrote', () => {
   test('blocks the whole write when git adds a file of the same name', async () => {
     const before = await write({ 'data/seed': '1' });
     writeFileSync(inProject('data/db'), 'precious');
@@ -420,7 +438,7 @@ describe('data that a service wrote', () => {
   });
 });
 
-describe('a concurrent change by a service', () => {
+describeOnBothHosts('a concurrent change by a service', () => {
   /** Runs `meanwhile` after planning, while the last file is staged. Returns the Fault and the partial records. */
   async function writeWhile(
     wanted: Wanted,
@@ -584,7 +602,7 @@ describe('a concurrent change by a service', () => {
   const parts = (written: Written | null, path: string) => written?.[path]?.split(' ').slice(0, 2).join(' ');
 });
 
-describe('writes stay inside the project folder', () => {
+describeOnBothHosts('writes stay inside the project folder', () => {
   const outside = join(root, 'outside');
   beforeEach(() => {
     rmSync(outside, { recursive: true, force: true });
@@ -658,7 +676,7 @@ describe('writes stay inside the project folder', () => {
   );
 });
 
-describe('a failure leaves the folder as it was', () => {
+describeOnBothHosts('a failure leaves the folder as it was', () => {
   test('a missing object', async () => {
     const before = await write({ a: '1', b: '1', c: '1' });
     const wanted = toFiles({ a: '2', b: '2', 'new/d': '2' });
@@ -810,7 +828,7 @@ test('the next write completes a write that was killed at any point', async () =
   }
 });
 
-describe('a mounted file is edited', () => {
+describeOnBothHosts('a mounted file is edited', () => {
   test('when its content, its kind or its executable bit changed, or it is gone', async () => {
     const written = await write({ a: '1', b: '1', c: '1', d: '1', 'sub/e': '1', 'sub/f': '1', g: '1' });
     const mounted = ['a', 'b', 'c', 'd', 'sub', 'g'].map(inProject);

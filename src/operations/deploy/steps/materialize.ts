@@ -64,13 +64,14 @@ async function recordPreexistingFiles(
   const directory = getTreeDir(settings.stateDir, name);
   const written = store.written(name);
   const before = readPreexistingFiles(state, name);
-  const found: string[] = [];
-  for (const { path } of addGenerationCopies(stack.files, state.stack.generations.get(name))) {
-    const isNew = parseLine(written[path] ?? '').facts === '';
-    // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
-    // as written.
-    if (isNew ? await files.exists(join(directory, path)).catch(() => true) : before.has(path)) found.push(path);
-  }
+  const paths = addGenerationCopies(stack.files, state.stack.generations.get(name)).map(({ path }) => path);
+  // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
+  // as written.
+  const isPreexisting = async (path: string): Promise<boolean> =>
+    parseLine(written[path] ?? '').facts === '' ? files.exists(join(directory, path)).catch(() => true) : before.has(path);
+  // Calls that are made together cost a remote node one round trip.
+  const results = await Promise.all(paths.map(isPreexisting));
+  const found = paths.filter((_path, index) => results[index]);
   if (found.length > 0 || before.size > 0) state.stack.preexistingFiles.put(name, found);
 }
 
