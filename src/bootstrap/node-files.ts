@@ -13,7 +13,7 @@ import { redactor } from '../adapters/process/redact.ts';
 import { run } from '../adapters/process/run.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import type { NodePorts } from '../ports/node.ts';
-import { OWNER } from './lease-owner.ts';
+import { hasEnded, OWNER } from './lease-owner.ts';
 import type { DependencyOptions } from './options.ts';
 
 const LIMITS = { deadlineMs: 30_000, maxBytes: 4 * 1024 * 1024, maxSockets: 8 };
@@ -41,7 +41,7 @@ export function openNodeFiles(
 ): NodeFiles {
   const client = openApiClient(host, LIMITS, (text) => redactor.redact(text));
   const image = new HelperImage({ client, run, node, configured: options.engines?.[node]?.helperImage ?? null });
-  const helpers = new HelperContainers(client, image, OWNER);
+  const helpers = new HelperContainers(client, image, OWNER, hasEnded);
   const probe = new FileSystemProbe({ client, helpers, stateDir, isLocalNode: node === LOCAL_NODE });
   const local = {
     plaintextFiles: localPlaintextFiles,

@@ -18,7 +18,7 @@ let fleet: RemoteFleet;
 
 function pushStack(name: string, volumes: readonly string[], files: Record<string, string> = {}): void {
   const app = { image: IMAGE, command: ['sleep', '1d'], network_mode: 'none', stop_grace_period: '0s', user: '1234', volumes };
-  const all = { ...files, 'compose.yaml': JSON.stringify({ services: { app } }), 'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnode: attic\n' };
+  const all = { ...files, 'compose.yaml': JSON.stringify({ services: { app } }), 'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnode: attic\nadopt: true\n' };
   fleet.push(Object.fromEntries(Object.entries(all).map(([path, text]) => [`${name}/${path}`, text])));
 }
 
@@ -59,7 +59,7 @@ it('does not adopt a project without the data in its old checkout on the node', 
   await attic.docker('run', '-d', `--name=${name}-app-1`, '--network=none', '--stop-timeout=0', ...flags, '-v', `/srv/${name}/data:/data`, IMAGE, 'sleep', '1d');
   await attic.docker('exec', `${name}-app-1`, 'touch', '/data/db');
   pushStack(name, ['./data:/data']);
-  expect(await apply(name, '--adopt')).toContain('DATA_NOT_ADOPTED');
+  expect(await apply(name)).toContain('DATA_NOT_ADOPTED');
 });
 
 it.each([

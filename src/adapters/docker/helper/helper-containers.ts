@@ -59,10 +59,13 @@ export class HelperContainers {
   readonly image: HelperImage;
   readonly #client: ApiClient;
   readonly #owner: string;
+  readonly #hasEnded: (owner: string) => boolean;
   #areProgramsVerified = false;
+  #hasCleanedUp = false;
 
   /** `owner` identifies this process, so that a container that it created and never started is removed later. */
-  constructor(client: ApiClient, image: HelperImage, owner: string) {
+  constructor(client: ApiClient, image: HelperImage, owner: string, hasEnded: (owner: string) => boolean) {
+    this.#hasEnded = hasEnded;
     this.#client = client;
     this.image = image;
     this.#owner = owner;
@@ -79,6 +82,7 @@ export class HelperContainers {
     const name = `windlass-files-${randomUUID()}`;
     const path = `/containers/${name}`;
     const body = buildCreateRequest(await this.image.ensure(), binds, this.#owner);
+    await this.#removeUnstarted();
     let lifeline: IncomingMessage | null = null;
     let hasLostCommand = false;
     const kill = async (): Promise<void> => {
@@ -112,6 +116,17 @@ export class HelperContainers {
         throw error;
       });
     return { run, isConnected: () => lifeline?.destroyed === false, kill, close };
+  }
+
+  /** A container that was never started cannot remove itself. */
+  async #removeUnstarted(): Promise<void> {
+    if (this.#hasCleanedUp) return;
+    const query = { all: 1, filters: JSON.stringify({ label: [`${helperLabel}=${FILES_HELPER}`], status: ['created'] }) };
+    const found = await this.#client.json<{ Id: string; Labels: Record<string, string> }[]>({ method: 'GET', path: '/containers/json', query });
+    for (const { Id, Labels } of found)
+      if (this.#hasEnded(Labels[helperOwnerLabel] ?? ''))
+        await this.#client.send({ method: 'DELETE', path: `/containers/${Id}`, accept: [404, 409] });
+    this.#hasCleanedUp = true;
   }
 
   /** The programs of BusyBox have the same names, but not the options that make a write safe. */
