@@ -52,6 +52,9 @@ function describeOnBothHosts(title: string, defineTests: (isRemote: boolean) => 
       const node = new RemoteNode({ node: 'attic', helpers, stateDir: state, listTracked: () => [] });
       // Both hosts are this one here, so the controller's copy would overwrite the node's files.
       files = new RemoteFolders(node, Object.assign(files, { materialize: async () => ({}) }));
+      // Each check stands for a new pass, which takes a new snapshot.
+      const edited = files.edited.bind(files);
+      files.edited = (input) => edited(input).finally(() => node.snapshot.discard());
       return () => node.close();
     });
     defineTests(true);
@@ -438,7 +441,7 @@ describeOnBothHosts('data that a service wrote', () => {
   });
 });
 
-describeOnBothHosts('a concurrent change by a service', () => {
+describeOnBothHosts('a concurrent change by a service', (isRemote) => {
   /** Runs `meanwhile` after planning, while the last file is staged. Returns the Fault and the partial records. */
   async function writeWhile(
     wanted: Wanted,
@@ -507,8 +510,8 @@ describeOnBothHosts('a concurrent change by a service', () => {
     const options = { keepsEdits: true, inPlace };
     const before = await write({ a: ['1', '100644', options] });
     const edit = () => writeFileSync(inProject('a'), 'rows');
-    // An in-place write reads the blob a second time, just before writing.
-    for (const reading of inPlace ? [1, 2] : [1]) {
+    // On this host, an in-place write reads the blob a second time, just before writing.
+    for (const reading of inPlace && !isRemote ? [1, 2] : [1]) {
       const { fault } = await writeWhile({ a: ['2', '100644', options] }, before, edit, reading);
       expect([fault.code, readText('a')]).toEqual(['FILE_IN_THE_WAY', 'rows']);
       writeFileSync(inProject('a'), '1');
@@ -531,7 +534,8 @@ describeOnBothHosts('a concurrent change by a service', () => {
     expect([isEdited, readText('a')]).toEqual([true, '2']);
   });
 
-  test('blocks an in-place write if the file has grown too large', async () => {
+  // Only a write on this host keeps the old content in memory.
+  if (!isRemote) test('blocks an in-place write if the file has grown too large', async () => {
     const before = await write({ a: ['1', '100644', true] });
     truncateSync(inProject('a'), 65 * 1024 * 1024);
     const fault = await catchFault(write({ a: ['2', '100644', true] }, before));
@@ -580,7 +584,9 @@ describeOnBothHosts('a concurrent change by a service', () => {
       () => writeIn('data/db', 'precious'),
       2,
     );
-    expect([fault.code, Object.keys(cut!), existsSync(inProject('x'))]).toEqual(['FILE_IN_THE_WAY', ['a'], true]);
+    // A remote node places all other files in the same command.
+    const recorded = isRemote ? ['a', 'x/inner'] : ['a'];
+    expect([fault.code, Object.keys(cut!), existsSync(inProject('x'))]).toEqual(['FILE_IN_THE_WAY', recorded, true]);
     await write({ x: '1', a: '1' }, cut!);
     expect(['a', 'x'].map(readText)).toEqual(['1', '1']);
   });
@@ -676,7 +682,7 @@ describeOnBothHosts('writes stay inside the project folder', () => {
   );
 });
 
-describeOnBothHosts('a failure leaves the folder as it was', () => {
+describeOnBothHosts('a failure leaves the folder as it was', (isRemote) => {
   test('a missing object', async () => {
     const before = await write({ a: '1', b: '1', c: '1' });
     const wanted = toFiles({ a: '2', b: '2', 'new/d': '2' });
@@ -741,7 +747,10 @@ describeOnBothHosts('a failure leaves the folder as it was', () => {
       expect(fault.message).toContain('the disk is full');
       expect([readText('a'), readText('conf'), listAll()]).toEqual(['old', 'old', ['a', 'conf']]);
       // There is space for the staged copy, but not for the original to grow as well.
-      const second = await catchFault(write({ a: 'old', conf: ['y'.repeat(150_000), '100644', true] }, before));
+      const growing = write({ a: 'old', conf: ['y'.repeat(150_000), '100644', true] }, before);
+      // A remote node frees the staged copy first.
+      if (isRemote) return expect(await growing.then(() => readText('conf').length)).toBe(150_000);
+      const second = await catchFault(growing);
       expect(second.message).toContain('the disk is full');
       expect([readText('conf'), listAll()]).toEqual(['old', ['a', 'conf']]);
     } finally {
