@@ -17,8 +17,19 @@ let attic: Host;
 let fleet: RemoteFleet;
 
 function pushStack(name: string, volumes: readonly string[], files: Record<string, string> = {}): void {
-  const app = { image: IMAGE, command: ['sleep', '1d'], network_mode: 'none', stop_grace_period: '0s', user: '1234', volumes };
-  const all = { ...files, 'compose.yaml': JSON.stringify({ services: { app } }), 'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnode: attic\nadopt: true\n' };
+  const app = {
+    image: IMAGE,
+    command: ['sleep', '1d'],
+    network_mode: 'none',
+    stop_grace_period: '0s',
+    user: '1234',
+    volumes,
+  };
+  const all = {
+    ...files,
+    'compose.yaml': JSON.stringify({ services: { app } }),
+    'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\nnode: attic\nadopt: true\n',
+  };
   fleet.push(Object.fromEntries(Object.entries(all).map(([path, text]) => [`${name}/${path}`, text])));
 }
 
@@ -49,14 +60,35 @@ it('repairs a file that was edited on the node, also after the helper image was 
   await attic.docker('image', 'prune', '--all', '--force');
   expect(await apply(name)).toBe('applied');
   expect(await attic.docker('exec', `${name}-app-1`, 'cat', '/conf', '/data/db')).toBe('from git');
-  await expect.poll(() => attic.docker('ps', '-aq', '--filter', 'label=dev.windlass.helper'), { timeout: 30_000 }).toBe('');
+  await expect
+    .poll(() => attic.docker('ps', '-aq', '--filter', 'label=dev.windlass.helper'), { timeout: 30_000 })
+    .toBe('');
 });
 
 it('does not adopt a project without the data in its old checkout on the node', async () => {
   const name = 'wlt-nf-adopt';
-  const labels = { project: name, service: 'app', oneoff: 'False', 'container-number': '1', 'config-hash': 'old', 'project.working_dir': `/srv/${name}` };
+  const labels = {
+    project: name,
+    service: 'app',
+    oneoff: 'False',
+    'container-number': '1',
+    'config-hash': 'old',
+    'project.working_dir': `/srv/${name}`,
+  };
   const flags = Object.entries(labels).map(([key, value]) => `--label=com.docker.compose.${key}=${value}`);
-  await attic.docker('run', '-d', `--name=${name}-app-1`, '--network=none', '--stop-timeout=0', ...flags, '-v', `/srv/${name}/data:/data`, IMAGE, 'sleep', '1d');
+  await attic.docker(
+    'run',
+    '-d',
+    `--name=${name}-app-1`,
+    '--network=none',
+    '--stop-timeout=0',
+    ...flags,
+    '-v',
+    `/srv/${name}/data:/data`,
+    IMAGE,
+    'sleep',
+    '1d',
+  );
   await attic.docker('exec', `${name}-app-1`, 'touch', '/data/db');
   pushStack(name, ['./data:/data']);
   expect(await apply(name)).toContain('DATA_NOT_ADOPTED');
@@ -75,10 +107,16 @@ it.each([
 
 it.each([IMAGE, 'wlt-nf-absent:1'])('names the setting when the helper image %s is unusable', async (helperImage) => {
   const options = { engines: { attic: { helperImage } } } as unknown as DependencyOptions;
-  const node = openNodeFiles('attic', { url: attic.directAddress, certificates: null }, options, { state: onController, overlay: null });
+  const node = openNodeFiles('attic', { url: attic.directAddress, certificates: null }, options, {
+    state: onController,
+    overlay: null,
+  });
   try {
     expect(await node.ports.sharesFileSystem()).toBe(false);
-    await expect(node.ports.files.exists('/etc')).rejects.toMatchObject({ code: 'HELPER_IMAGE_UNAVAILABLE', data: { setting: 'nodes.attic.helperImage' } });
+    await expect(node.ports.files.exists('/etc')).rejects.toMatchObject({
+      code: 'HELPER_IMAGE_UNAVAILABLE',
+      data: { setting: 'nodes.attic.helperImage' },
+    });
   } finally {
     await node.close();
   }

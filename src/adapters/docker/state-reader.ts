@@ -77,7 +77,9 @@ export function createStateReader(
     const [engine, containers, networks, volumes, images] = await awaitAll([
       // The gate has already asked, and knows when the engine was replaced.
       client.host.gate ? passGate(client.host.gate, signal) : (identity ?? identify(signal)),
-      list<readonly ApiContainer[]>('/containers/json', { all: 1 }).then((all) => all.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER)),
+      list<readonly ApiContainer[]>('/containers/json', { all: 1 }).then((all) =>
+        all.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER),
+      ),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
       list<readonly ApiImage[]>('/images/json'),

@@ -73,10 +73,7 @@ async function findRenames(
 export async function findConflictFault(deps: Dependencies, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
   try {
-    return (
-      toConflictFault(name, await findConflicts(deps, subject)) ??
-      (await findControllerOnlyMount(deps, subject.resolved.desired))
-    );
+    return toConflictFault(name, await findConflicts(deps, subject)) ?? (await findControllerOnlyMount(deps, subject));
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
   }

@@ -1,20 +1,24 @@
 // Refuses a bind mount that would be an empty folder on a remote node, because its source is only on the controller.
 import { Fault } from '../../core/fault.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../resolve/paths.ts';
+import type { ResolvedStack } from './stack-mounts.ts';
 
 /** A source that is on neither host is created by the engine, as it is on a single host. */
 export async function findControllerOnlyMount(
-  { hostFiles, settings }: Dependencies,
-  { stack, services }: Desired,
+  { hostFiles, settings, source: git }: Dependencies,
+  { stack: { name: stack }, snapshot, resolved }: ResolvedStack,
 ): Promise<Fault | null> {
-  const sources = services
-    .flatMap(({ mounts }) => mounts.map(({ source }) => source))
-    .filter((source) => source.startsWith('/') && pathWithin(getStacksDir(settings.stateDir), source) === null);
-  const sides = sources.length === 0 ? null : await hostFiles.getSides?.();
+  const sides = await hostFiles.getSides?.();
   if (!sides) return null;
+  // A restore brings the data of the host roots from its archive.
+  const restored = git.variant?.(snapshot.revision.commit) ? (settings.hostRoots ?? []) : [];
+  const delivered = [getStacksDir(settings.stateDir), ...restored];
+  const sources = listMountSources(await resolved.modelText())
+    .map(({ path }) => path)
+    .filter((path) => delivered.every((root) => pathWithin(root, path) === null));
   for (const source of new Set(sources)) {
     if ((await sides.node.stat(source)) !== null) continue;
     // A path that the controller cannot inspect may still hold the data.

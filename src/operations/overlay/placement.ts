@@ -132,9 +132,10 @@ async function hasDataInState({ deps, stack, treeDir }: PlacementContext, mount:
   return (await findLocalData(deps, { ...mount, location: join(treeDir, mount.path), files })).length > 0;
 }
 
-/** An empty folder counts: with it, the operator chooses to start without the overlay's data. */
+/** An empty folder counts unless git may have created it: with it, the operator chooses to start without the overlay's data. */
 async function hasDataOnNode(context: PlacementContext, mount: RelativeMount): Promise<boolean> {
   if (leavesRepository(mount.path)) return false;
+  if (trackedBelow(context.stack.files, mount.path).length > 0) return hasDataInState(context, mount);
   return (await context.deps.hostFiles.stat(join(context.treeDir, mount.path))) !== null;
 }
 

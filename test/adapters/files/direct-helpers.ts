@@ -3,7 +3,13 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { HELPER_TMP, type HelperBind, type HelperCommand, type HelperContainers, type HelperResult } from '../../../src/adapters/docker/helper/helper-containers.ts';
+import {
+  HELPER_TMP,
+  type HelperBind,
+  type HelperCommand,
+  type HelperContainers,
+  type HelperResult,
+} from '../../../src/adapters/docker/helper/helper-containers.ts';
 import { NODE_ROOT } from '../../../src/adapters/files/remote/read-session.ts';
 
 /** Spells `/` with the length of NODE_ROOT, so that replacing one with the other keeps a tar archive intact. */
@@ -23,7 +29,10 @@ export function createDirectHelpers(): DirectHelpers {
     const tmp = mkdtempSync(join(tmpdir(), 'windlass-helper-'));
     const isReader = binds[0]!.target === NODE_ROOT;
     for (const { source, createsSource } of binds) if (createsSource) mkdirSync(source, { recursive: true });
-    const sources = new Map([[HELPER_TMP, tmp], ...binds.map(({ source, target }) => [target, realpathSync(source)] as const)]);
+    const sources = new Map([
+      [HELPER_TMP, tmp],
+      ...binds.map(({ source, target }) => [target, realpathSync(source)] as const),
+    ]);
     const pattern = new RegExp(`(?<=^|[ =])(?:${[...sources.keys()].join('|')})(?=$|[ /])`, 'gm');
     const translate = (text: string): string => text.replace(pattern, (target) => sources.get(target)!);
     const replaceBytes = (bytes: Uint8Array, from: string, to: string): Buffer =>

@@ -535,13 +535,14 @@ describeOnBothHosts('a concurrent change by a service', (isRemote) => {
   });
 
   // Only a write on this host keeps the old content in memory.
-  if (!isRemote) test('blocks an in-place write if the file has grown too large', async () => {
-    const before = await write({ a: ['1', '100644', true] });
-    truncateSync(inProject('a'), 65 * 1024 * 1024);
-    const fault = await catchFault(write({ a: ['2', '100644', true] }, before));
-    expect([fault.code, fault.message]).toEqual(['FILE_IN_THE_WAY', expect.stringMatching(/a has grown to 65 MiB/)]);
-    expect([statSync(inProject('a')).size, listAll()]).toEqual([65 * 1024 * 1024, ['a']]);
-  });
+  if (!isRemote)
+    test('blocks an in-place write if the file has grown too large', async () => {
+      const before = await write({ a: ['1', '100644', true] });
+      truncateSync(inProject('a'), 65 * 1024 * 1024);
+      const fault = await catchFault(write({ a: ['2', '100644', true] }, before));
+      expect([fault.code, fault.message]).toEqual(['FILE_IN_THE_WAY', expect.stringMatching(/a has grown to 65 MiB/)]);
+      expect([statSync(inProject('a')).size, listAll()]).toEqual([65 * 1024 * 1024, ['a']]);
+    });
 
   test('blocks no other file when skipping is allowed', async () => {
     const keeps = (text: string) => [text, '100644', { keepsEdits: true }] as const;

@@ -1,6 +1,16 @@
 // What only a remote node needs. project-folder.test.ts runs the rules for tracked files against it too.
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -40,7 +50,12 @@ function describeFiles(texts: Record<string, string>, before: Written = {}, stac
   const hash = (text: string): string => createHash('sha1').update(`blob ${text.length}\0${text}`).digest('hex');
   return {
     directory: getTree(stack),
-    files: Object.entries(texts).map(([path, text]) => ({ path, mode: '100644' as const, oid: hash(text), inPlace: path === 'conf' })),
+    files: Object.entries(texts).map(([path, text]) => ({
+      path,
+      mode: '100644' as const,
+      oid: hash(text),
+      inPlace: path === 'conf',
+    })),
     before,
     saveTo: join(state, 'stacks', stack, 'saved'),
     read: async (oid: string) => Buffer.from(Object.values(texts).find((text) => hash(text) === oid)!),
@@ -63,7 +78,11 @@ test('checking any number of stacks for drift costs one command', async () => {
   const inputs = [];
   for (const stack of ['a', 'b', 'c']) {
     const directory = getTree(stack);
-    inputs.push({ directory, written: await files.materialize(describeFiles({ 'x/y': '1' }, {}, stack)), mounted: [directory] });
+    inputs.push({
+      directory,
+      written: await files.materialize(describeFiles({ 'x/y': '1' }, {}, stack)),
+      mounted: [directory],
+    });
     tracked.push(join(directory, 'x/y'));
   }
   direct.commands.length = 0;
@@ -106,8 +125,14 @@ test('an unreachable node is not reported as having no files', async () => {
   const written = await files.materialize(describeFiles({ a: '1' }));
   direct.beforeCommand = loseConnection;
   const directory = getTree();
-  const calls = [files.exists(directory), files.changed(directory, written), files.edited({ directory, written, mounted: [directory] }), new RemoteHostFiles(node).stat(directory)];
-  for (const result of await Promise.allSettled(calls)) expect(result).toMatchObject({ reason: { code: 'ENGINE_UNREACHABLE' } });
+  const calls = [
+    files.exists(directory),
+    files.changed(directory, written),
+    files.edited({ directory, written, mounted: [directory] }),
+    new RemoteHostFiles(node).stat(directory),
+  ];
+  for (const result of await Promise.allSettled(calls))
+    expect(result).toMatchObject({ reason: { code: 'ENGINE_UNREACHABLE' } });
 });
 
 test('untracked files are listed, saved, moved and removed', async () => {
@@ -126,13 +151,24 @@ test('untracked files are listed, saved, moved and removed', async () => {
 test('decrypted files are private, keep their inode on request, and are pruned', async () => {
   const plaintext = new RemotePlaintextFiles(node, localPlaintextFiles);
   const directory = join(state, 'stacks/shop/decrypted');
-  const write = (name: string, text: string) => plaintext.write(directory, { path: join(directory, name), content: Buffer.from(text), executable: false, inPlace: true });
+  const write = (name: string, text: string) =>
+    plaintext.write(directory, {
+      path: join(directory, name),
+      content: Buffer.from(text),
+      executable: false,
+      inPlace: true,
+    });
   const path = join(directory, 'a/key');
   await write('a/key', 'first secret');
   await write('b/old', 'old');
   const [{ ino }, fingerprint] = [statSync(path), await plaintext.fingerprint(path)];
   await write('a/key', 'second');
-  expect([readFileSync(path, 'utf8'), statSync(path).ino, statSync(path).mode & 0o777, statSync(directory).mode & 0o777]).toEqual(['second', ino, 0o644, 0o700]);
+  expect([
+    readFileSync(path, 'utf8'),
+    statSync(path).ino,
+    statSync(path).mode & 0o777,
+    statSync(directory).mode & 0o777,
+  ]).toEqual(['second', ino, 0o644, 0o700]);
   expect(await plaintext.fingerprint(path, fingerprint)).not.toBe(fingerprint);
   await plaintext.prune(directory, [path]);
   expect(readdirSync(directory, { recursive: true }).sort()).toEqual(['a', 'a/key']);
@@ -145,7 +181,11 @@ test('host paths follow absolute links, and a dangling link is not a missing pat
   mkdirSync(join(state, 'disk/data'), { recursive: true });
   symlinkSync(join(state, 'disk'), join(state, 'link'));
   symlinkSync(join(state, 'unmounted'), join(state, 'dangling'));
-  expect(await host.inspect(join(state, 'link/data'))).toMatchObject({ kind: 'directory', realPath: join(state, 'disk/data'), isEmpty: true });
+  expect(await host.inspect(join(state, 'link/data'))).toMatchObject({
+    kind: 'directory',
+    realPath: join(state, 'disk/data'),
+    isEmpty: true,
+  });
   expect(await host.inspect(join(state, 'link/none'))).toBeNull();
   await expect(host.inspect(join(state, 'dangling/data'))).rejects.toMatchObject({ code: 'OVERLAY_UNAVAILABLE' });
   expect((await Array.fromAsync(host.walk(join(state, 'link')))).map(({ path }) => path)).toEqual(['', 'data']);

@@ -121,8 +121,15 @@ export class HelperContainers {
   /** A container that was never started cannot remove itself. */
   async #removeUnstarted(): Promise<void> {
     if (this.#hasCleanedUp) return;
-    const query = { all: 1, filters: JSON.stringify({ label: [`${helperLabel}=${FILES_HELPER}`], status: ['created'] }) };
-    const found = await this.#client.json<{ Id: string; Labels: Record<string, string> }[]>({ method: 'GET', path: '/containers/json', query });
+    const query = {
+      all: 1,
+      filters: JSON.stringify({ label: [`${helperLabel}=${FILES_HELPER}`], status: ['created'] }),
+    };
+    const found = await this.#client.json<{ Id: string; Labels: Record<string, string> }[]>({
+      method: 'GET',
+      path: '/containers/json',
+      query,
+    });
     for (const { Id, Labels } of found)
       if (this.#hasEnded(Labels[helperOwnerLabel] ?? ''))
         await this.#client.send({ method: 'DELETE', path: `/containers/${Id}`, accept: [404, 409] });

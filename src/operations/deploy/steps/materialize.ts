@@ -68,7 +68,9 @@ async function recordPreexistingFiles(
   // Assume that an uninspectable file exists. Keep the findings of earlier attempts, which have since been recorded
   // as written.
   const isPreexisting = async (path: string): Promise<boolean> =>
-    parseLine(written[path] ?? '').facts === '' ? files.exists(join(directory, path)).catch(() => true) : before.has(path);
+    parseLine(written[path] ?? '').facts === ''
+      ? files.exists(join(directory, path)).catch(() => true)
+      : before.has(path);
   // Calls that are made together cost a remote node one round trip.
   const results = await Promise.all(paths.map(isPreexisting));
   const found = paths.filter((_path, index) => results[index]);
