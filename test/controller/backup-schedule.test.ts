@@ -33,7 +33,7 @@ async function advance(sim: SimEnvironment, ms: number): Promise<void> {
     await sim.clock.advance(Math.min(10_000, remainingMs));
     for (let quiet = 0; quiet < 3; quiet++) {
       await new Promise((resolve) => setImmediate(resolve));
-      if (process.getActiveResourcesInfo().some((name) => /^FSReq|Job|Request$/.test(name))) quiet = -1;
+      if (process.getActiveResourcesInfo().some((name) => /^FSReq|^CloseReq|Job|Request$/.test(name))) quiet = -1;
     }
   }
 }
