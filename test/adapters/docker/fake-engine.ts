@@ -1,48 +1,53 @@
-// A server that identifies itself like a Docker engine and records the requests that reach it.
-import { once } from 'node:events';
-import { chmodSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { onTestFinished } from 'vitest';
-import { openApiClient } from '../../../src/adapters/docker/api/client.ts';
-import { type ConnectionLimits, EngineConnection } from '../../../src/adapters/docker/api/connection.ts';
-import type { Environment } from '../../../src/adapters/docker/api/endpoint.ts';
-import { type RouteSettings, resolveRoute } from '../../../src/adapters/docker/api/route.ts';
-import { run } from '../../../src/adapters/process/run.ts';
-import type { EngineIdentity } from '../../../src/ports/node-connection.ts';
+// A fake Docker engine on a unix socket, with responses that each test defines.
+import { mkdtempSync, rmSync } from 'node:fs';
+import http from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 
-/** Listens on `socket`, or else on a loopback port. It never answers `/wait`, and answers nothing while it is silent. */
-export async function startFakeEngine(socket?: string) {
-  const engine = { id: 'first', isSilent: false, paths: [] as string[] };
-  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
-    const path = (request.url ?? '').replace(/^\/v[\d.]+/, '');
-    engine.paths.push(path);
-    if (engine.isSilent || path === '/wait') return;
-    response.end(JSON.stringify({ ID: engine.id, Name: 'attic-1', ApiVersion: '1.45', ServerVersion: '26.1.0' }));
-  });
-  await once(socket ? server.listen(socket) : server.listen(0, '127.0.0.1'), 'listening');
-  if (socket) chmodSync(socket, 0o666);
-  onTestFinished(() => void server.close().closeAllConnections());
-  return Object.assign(engine, {
-    host: socket ? `unix://${socket}` : `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    dropConnections: () => server.closeAllConnections(),
-  });
+export type Handler = (request: http.IncomingMessage, response: http.ServerResponse) => void;
+
+export interface FakeEngine {
+  readonly host: string;
+  readonly requests: string[];
+  /** Routes are `METHOD /path`, without version or query. Unknown routes return 404. */
+  on(route: string, handler: Handler | unknown): void;
+  /** Closes all connections and stops listening. */
+  stop(): Promise<void>;
 }
 
-export function connectNode(
-  settings: RouteSettings,
-  options: {
-    readonly limits?: Partial<ConnectionLimits>;
-    readonly environment?: Environment;
-    readonly verify?: (identity: EngineIdentity) => Promise<void>;
-  } = {},
-) {
-  const route = resolveRoute('attic', settings, options.environment ?? {}, run);
-  const connection = new EngineConnection(route, options.verify ?? (async () => {}), options.limits);
-  const client = openApiClient(connection.host, { deadlineMs: 60_000, maxBytes: 4096, maxSockets: 4 });
-  onTestFinished(() => {
-    client.close();
-    connection.close();
+export async function openFakeEngine(version: Record<string, string> = {}): Promise<FakeEngine> {
+  const folder = mkdtempSync(join(tmpdir(), 'windlass-fake-'));
+  const path = join(folder, 'engine.sock');
+  const routes = new Map<string, Handler>();
+  const requests: string[] = [];
+  const server = http.createServer((request, response) => {
+    const url = (request.url ?? '').split('?')[0]!;
+    requests.push(`${request.method} ${request.url}`);
+    const handler = routes.get(`${request.method} ${url.replace(/^\/v[\d.]+/, '')}`);
+    if (handler) return handler(request, response);
+    response
+      .writeHead(404, { 'content-type': 'application/json' })
+      .end(JSON.stringify({ message: `page not found: ${url}` }));
   });
-  return { connection, call: (path = '/call') => client.send({ method: 'POST', path }) };
+  await new Promise<void>((resolve) => server.listen(path, resolve));
+  const on = (route: string, handler: Handler | unknown) => {
+    routes.set(
+      route,
+      typeof handler === 'function'
+        ? (handler as Handler)
+        : (_request, response) => response.end(JSON.stringify(handler)),
+    );
+  };
+  on('GET /version', { ApiVersion: '1.45', MinAPIVersion: '1.24', Version: '26.1.5', ...version });
+  on('GET /info', { ID: 'engine-1', Name: 'fake' });
+  return {
+    host: `unix://${path}`,
+    requests,
+    on,
+    async stop() {
+      server.closeAllConnections();
+      await new Promise<void>((resolve) => server.close(() => resolve()));
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { withEngine } from '../../../../src/adapters/docker/api/with-engine.ts';
 import { Fault } from '../../../../src/core/fault.ts';
 import type { EngineIdentity } from '../../../../src/ports/node-connection.ts';
-import { connectNode, startFakeEngine } from '../fake-engine.ts';
+import { connectNode, startFakeEngine } from '../fake-node.ts';
 
 const { signal } = new AbortController();
 const count = (paths: readonly string[], path: string): number => paths.filter((seen) => seen === path).length;

@@ -17,7 +17,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { parseSshAddress } from '../../../../src/core/spec/ssh-address.ts';
 import { findServerProgram, type Sshd, startSshd } from '../../../servers.ts';
-import { connectNode, startFakeEngine } from '../fake-engine.ts';
+import { connectNode, startFakeEngine } from '../fake-node.ts';
 
 // The path of a socket must be short, and the sshd's user must be able to reach it.
 const root = mkdtempSync('/tmp/wlt-ssh-');
