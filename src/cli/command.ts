@@ -94,6 +94,8 @@ export interface Command {
   readonly outputs?: readonly string[];
   /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
   readonly drains?: boolean;
+  /** Whether an argument in the place of a stack is a file, which is then passed on as written. */
+  isFileArgument?(arg: string): Promise<boolean>;
   /** Returns the exit code, or throws a Fault or UsageError. Import heavy modules here to keep startup fast. */
   run(context: CommandContext): Promise<number>;
 }

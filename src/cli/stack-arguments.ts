@@ -64,7 +64,8 @@ export async function resolveStackArguments(
         resolvedFlags[name] = scopes.length === 1 ? scopes[0] : scopes;
       }
     }
-    const count = !takesStack(command) ? 0 : /^\[?STACK…/.test(command.usage) ? args.length : 1;
+    const isFile = args[0] !== undefined && (await command.isFileArgument?.(args[0]));
+    const count = isFile || !takesStack(command) ? 0 : /^\[?STACK…/.test(command.usage) ? args.length : 1;
     return { flags: resolvedFlags, args: [...(await resolveAll(args.slice(0, count))), ...args.slice(count)] };
   } finally {
     await (await opened)?.close();

@@ -32,6 +32,7 @@ export const command: Command = {
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,
   },
+  isFileArgument: async (arg) => (await readPlan(arg).catch(() => null)) !== null,
   async run({ io, json, flags, args, openApp, stop, call }) {
     const targets = await parseTargets(args, listFlag(flags, 'stack'));
     const node = textFlag(flags, 'node');
