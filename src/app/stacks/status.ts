@@ -9,7 +9,7 @@ import { isQuiescedByBackup } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
-import { isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 
 export interface StackSummary {
@@ -34,8 +34,8 @@ export function listStacks(
   const { store } = ctx.deps;
   const conditions = store.allConditions();
   const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
-  // A hold for a missed restore does not list a stack on its own. If git declares the stack, it has conditions.
-  const held = [...store.allHolds()].filter(([, list]) => !list.every(isUnrestoredHold)).map(([name]) => name);
+  // A hold for a missed restore or a replaced copy does not list a stack on its own. If git declares the stack, it has conditions.
+  const held = [...store.allHolds()].filter(([, list]) => !list.every(outlastsDeclaration)).map(([name]) => name);
   const unrestored = findUnrestoredReplicas(ctx);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
   const selected = [...names].filter((name) => node === undefined || getNodeName(name) === node);

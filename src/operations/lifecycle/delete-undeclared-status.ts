@@ -4,13 +4,13 @@ import type { Hold } from '../../core/state/applied.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isRestoredHold, isUnrestoredHold } from '../reconcile/request-holds.ts';
+import { isRestoredHold, outlastsDeclaration } from '../reconcile/request-holds.ts';
 import { listInventory } from './inventory.ts';
 
 /**
  * A typical case is an invalid stack that was then removed from git. Nothing is deleted while the fleet has a load
  * error, or for a stack that is busy or manually held. A hold for a missed restore is kept, so that the stack does not
- * start empty if git declares it again.
+ * start empty if git declares it again, and so is that of a replaced copy.
  */
 export function deleteUndeclaredStatus(
   deps: Dependencies,
@@ -27,10 +27,10 @@ export function deleteUndeclaredStatus(
     if (!store.holds(stack).every(isRequestHold) || isQueued(stack) || isLocked(deps, stack)) continue;
     // The target of a restore may not be declared yet.
     if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === stack)) continue;
-    if (!store.holds(stack).some(isUnrestoredHold)) state.clearStack(stack, 'reset');
+    if (!store.holds(stack).some(outlastsDeclaration)) state.clearStack(stack, 'reset');
     else if (store.conditions(stack).length > 0) store.putConditions(stack, []);
   }
 }
 
 const isRequestHold = (hold: Hold): boolean =>
-  isUnrestoredHold(hold) || isRestoredHold(hold) || (hold.kind === 'held' && hold.whileDeclared !== undefined);
+  outlastsDeclaration(hold) || isRestoredHold(hold) || (hold.kind === 'held' && hold.whileDeclared !== undefined);

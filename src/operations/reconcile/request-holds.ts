@@ -37,3 +37,6 @@ export const createMovedHold = (target: string, help: string, sinceMs: number): 
   createHold('moved', `the stack was moved to ${target}${help === '' ? '' : `: ${help}`}`, sinceMs);
 
 export const isMovedHold = ({ because }: Hold): boolean => because === 'moved';
+
+/** Whether the hold stays while git does not declare the stack, in case git declares it again. */
+export const outlastsDeclaration = (hold: Hold): boolean => isUnrestoredHold(hold) || hold.replacedBy !== undefined;
