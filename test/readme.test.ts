@@ -51,7 +51,8 @@ describe('the README and its pages', () => {
     expect(examples.length).toBeGreaterThan(100);
     for (const example of examples) {
       expect(
-        COMMAND_NAMES.some((name) => example === name || example.startsWith(`${name} `)),
+        COMMAND_NAMES.some((name) => example === name || example.startsWith(`${name} `)) ||
+          COMMANDS.some(({ path, isDefault }) => isDefault && example.split(' -')[0] === path[0]),
         example,
       ).toBe(true);
       for (const [, flag] of example.matchAll(/--([a-z-]+)/g))
