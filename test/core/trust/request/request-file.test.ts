@@ -40,7 +40,7 @@ describe('a request file', () => {
       ['a', 'a2', 'b'],
     ],
     ['Clone', 'stack: shop\ntarget: shop2\nsecrets: copy\n', ['shop', 'shop2']],
-    ['Move', 'stack: shop\nnode: edge-1\n', ['shop']],
+    ['Move', 'stack: shop\nnode: edge-1\n', ['shop', 'shop@edge-1']],
     ['Move', `stack: shop\ntarget: shop2\narchive: ${archive}\n`, ['shop', 'shop2']],
     ['Purge', 'stack: shop\nvolumes: all\n', ['shop']],
     ['Purge', 'stack: shop\nvolumes: [pgdata, uploads]\n', ['shop']],
