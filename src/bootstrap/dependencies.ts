@@ -53,7 +53,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     options,
     { state: stateDir, overlay, listTrackedPaths: (node) => listTrackedPaths(store, state, stateDir, node) },
     clock,
-    (node, engine) => verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
+    async (node, engine) => verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
   );
   const isLocalSocket = nodes.connections.get('local')?.address.startsWith('unix://');
   const {

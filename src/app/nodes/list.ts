@@ -46,7 +46,7 @@ export async function inspectNode({ deps }: OperationContext, name: string): Pro
   let error: NodeStatus['error'] = null;
   try {
     engine = await getConnection(deps, name).identify();
-    await verifyEngine(deps, name, engine);
+    verifyEngine(deps, name, engine);
   } catch (cause) {
     const { code, message } = asFault(cause, 'ENGINE_UNREACHABLE');
     error = { code, message };

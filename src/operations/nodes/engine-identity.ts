@@ -2,7 +2,6 @@
 // engine and after every reconnection, so no operation can act on a refused one.
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
-import { getProjectName } from '../../core/state/stack-id.ts';
 import type { EngineIdentity, NodeConnection } from '../../ports/node-connection.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listNodeStacks } from './nodes-in-use.ts';
@@ -10,9 +9,9 @@ import { listNodeStacks } from './nodes-in-use.ts';
 type IdentityDependencies = Pick<Dependencies, 'store' | 'state' | 'nodeConnections'>;
 
 /** Records the engine if it is acceptable. Throws ENGINE_CHANGED or ENGINE_DUPLICATE otherwise. */
-export async function verifyEngine(deps: IdentityDependencies, node: string, engine: EngineIdentity): Promise<void> {
+export function verifyEngine(deps: IdentityDependencies, node: string, engine: EngineIdentity): void {
   if (engine.id === '') return;
-  const refusal = (await findEngineChange(deps, node, engine)) ?? findDuplicate(deps, node, engine);
+  const refusal = findEngineChange(deps, node, engine) ?? findDuplicate(deps, node, engine);
   if (refusal) throw refusal;
   recordEngine(deps, node, engine);
 }
@@ -53,30 +52,17 @@ export function listTwins(deps: IdentityDependencies, node: string, id: string):
   });
 }
 
-async function findEngineChange(
-  deps: IdentityDependencies,
-  node: string,
-  { id }: EngineIdentity,
-): Promise<Fault | null> {
+/** State from release 0.1.0 names no engine. It must keep working as it did, so the first engine is trusted. */
+function findEngineChange(deps: IdentityDependencies, node: string, { id }: EngineIdentity): Fault | null {
   const recorded = deps.state.controller.engines.get(node);
-  if (recorded?.id === id) return null;
+  if (!recorded || recorded.id === id) return null;
   const stacks = listNodeStacks(deps, node);
   if (stacks.length === 0) return null;
-  const connection = getConnection(deps, node);
-  const refuse = (evidence: string): Fault =>
-    new Fault(
-      'ENGINE_CHANGED',
-      `the Docker engine at ${connection.address} is not the one on which node ${node} has ${plural(stacks.length, 'stack')}: ${evidence}. Correct the address, or run \`windlass nodes accept ${node}\``,
-      { data: { node, engineId: id, recordedEngineId: recorded?.id ?? '' } },
-    );
-  if (recorded) return refuse(`its ID is ${id}, not ${recorded.id}`);
-  // Release 0.1.0 recorded no engine. A first deploy that never succeeded may have left nothing to find.
-  const deployed = stacks.filter((stack) => deps.store.applied(stack) !== null);
-  if (deployed.length === 0) return null;
-  const projects = await connection.listProjects();
-  return deployed.some((stack) => projects.has(getProjectName(stack)))
-    ? null
-    : refuse('it has no container, volume or network of any');
+  return new Fault(
+    'ENGINE_CHANGED',
+    `the Docker engine at ${getConnection(deps, node).address} is not the one on which node ${node} has ${plural(stacks.length, 'stack')}: its ID is ${id}, not ${recorded.id}. Correct the address, or run \`windlass nodes accept ${node}\``,
+    { data: { node, engineId: id, recordedEngineId: recorded.id } },
+  );
 }
 
 /** Of two nodes with one engine, the one with stacks keeps it, or else the one that reached it first. */

@@ -109,13 +109,12 @@ describe('a different engine', () => {
     expect(ctx.deps.state.controller.engines.get('cellar')?.id).toBe('new');
   });
 
-  it('is recognised without a record if it has no trace of the deployed stacks', async () => {
-    const { ctx, replace, getStates } = setUp({ shop: 'local', wiki: 'local' });
-    replace('local', 'other', ['unrelated']);
-    expect((await getStates())['local']).toBe('EngineChanged');
-    expect(ctx.deps.state.controller.engines.get('local')).toBeNull();
-    replace('local', 'right', ['wiki']);
+  it('is trusted once if the state has no record, as after an upgrade', async () => {
+    const { replace, getStates } = setUp({ shop: 'local', wiki: 'local' });
+    replace('local', 'first', []);
     expect(await getStates()).toEqual(READY);
+    replace('local', 'second', ['wiki']);
+    expect((await getStates())['local']).toBe('EngineChanged');
   });
 });
 
