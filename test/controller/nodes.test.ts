@@ -21,6 +21,17 @@ const OUTAGES = {
   'drops all packets': (isDown: boolean) => void (isDown ? fleet.dropping.add('attic') : fleet.dropping.clear()),
 };
 
+it('keeps a removed stack whose last commit only set `prune: false`', async () => {
+  await fleet.start();
+  await fleet.until(ALL_READY);
+  fleet.push({ ...declare('blog', 'node: attic\nprune: false'), ...declare('wiki', 'prune: false') });
+  await fleet.until(ALL_READY);
+  fleet.push({ ...remove('blog'), ...remove('wiki') });
+  await fleet.wait(30_000);
+  expect(['blog@attic', 'wiki'].map((stack) => fleet.sim.deps.store.applied(stack)?.prune)).toEqual([false, false]);
+  expect([fleet.listProjects('attic'), fleet.listProjects('local')]).toEqual([['blog'], ['wiki']]);
+});
+
 it('deploys and heals each stack on its own node', async () => {
   await fleet.start();
   await fleet.until(ALL_READY);

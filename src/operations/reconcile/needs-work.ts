@@ -1,7 +1,6 @@
 // Decides whether an evaluated stack needs a deploy.
 
 import type { Applied } from '../../core/state/applied.ts';
-import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { computeHooksDigest } from '../hooks/hooks-digest.ts';
 import { dropRecordedUpdates, hasImageUpdates } from '../images/stack-images.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
@@ -15,7 +14,7 @@ export function needsWork(evaluated: EvaluatedStack): boolean {
 export function isRecorded(evaluated: EvaluatedStack, applied: Applied | null): boolean {
   if (applied?.desired.digest !== evaluated.resolved.desired.digest) return false;
   if (hasImageUpdates(dropRecordedUpdates(evaluated.images, applied))) return false;
-  // A stack that a move brought here is recorded with `prune: false` until git declares it.
-  if (evaluated.stack.node !== LOCAL_NODE && applied.prune !== evaluated.stack.prune) return false;
+  // The record decides whether the stack is pruned, because by then its declaration is gone.
+  if (applied.prune !== evaluated.stack.prune) return false;
   return applied.hooks === undefined || applied.hooks === computeHooksDigest(evaluated.stack);
 }
