@@ -8,6 +8,7 @@ import type { EngineEvent } from '../core/state/observed.ts';
 import { formatStackId } from '../core/state/stack-id.ts';
 import type { Reason } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
+import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
@@ -129,7 +130,7 @@ export class NodeMonitor {
     const fault = asFault(error, 'ENGINE_UNREACHABLE');
     this.#outage = fault;
     this.#lost.abort();
-    const stacks = revision.listManagedStacks().filter(owns);
+    const stacks = [...revision.listManagedStacks(), ...this.#listAwaitingPrune()].filter(owns);
     reportStackOutages(this.#scope, stacks, fault);
     const reason = isEngineUnaccepted(fault.code) ? FAULT_REASONS[fault.code] : 'EngineUnreachable';
     const isNamed = isOnlyNode || fault.message.includes(`node ${node}`);
@@ -143,6 +144,15 @@ export class NodeMonitor {
       reporter.emit(FLEET, 'error', reason, deps.redact(message));
     }
     this.#listener.onOutage();
+  }
+
+  /** A stack that git has dropped cannot be pruned during the outage, and must not go on showing Ready. */
+  #listAwaitingPrune(): readonly string[] {
+    const { deps, revision, isOnlyNode } = this.#scope;
+    if (isOnlyNode || !revision.snapshot) return [];
+    return listUndeclared(revision.snapshot.fleet, listInventory(deps)).flatMap(({ stack, prune }) =>
+      prune ? [stack] : [],
+    );
   }
 
   /** Call this after a successful observation. It ends an outage, if there is one. */

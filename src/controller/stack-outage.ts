@@ -10,7 +10,9 @@ export function reportStackOutages(scope: ControllerScope, stacks: readonly stri
   for (const name of stacks) {
     if (revision.snapshot?.fleet.broken.has(name) && !isInInventory(deps, name)) continue;
     const ready = deps.store.conditions(name).find((condition) => condition.type === 'Ready');
-    const isReported = ready?.reason === FAULT_REASONS[fault.code] && ready.revision === revision.commit;
-    if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault });
+    // A removed stack keeps the last commit that declared it, which tells its neighbours from its successor.
+    const commit = (!revision.isManaged(name) && ready?.revision) || revision.commit;
+    const isReported = ready?.reason === FAULT_REASONS[fault.code] && ready.revision === commit;
+    if (!isReported) reporter.updateStatus(name, null, { kind: 'unknown', fault }, commit);
   }
 }

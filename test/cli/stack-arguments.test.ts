@@ -123,3 +123,23 @@ it('validates the stacks of other nodes with the local engine, and compares port
   expect(await runJson('validate')).toMatchObject({ stacks: 3, diagnostics: [], faults: [] });
   expect(sim.deps.store.resolved('shop@barn')).toBeNull();
 });
+
+it('validates the stacks of other nodes on a host without an engine', async () => {
+  sim.world.setReachable(false);
+  sim.source.push(project('shop/', 'node: attic'));
+  expect(await runJson('validate')).toMatchObject({ stacks: 1, faults: [] });
+  sim.source.push(project('shop/', 'nodes: [attic, local]'));
+  expect(await runJson('validate')).toMatchObject({ stacks: 2, faults: [{ code: 'ENGINE_UNREACHABLE' }] });
+});
+
+it('does not take the status of the fleet for a stack on a node named fleet', async () => {
+  const { store } = sim.deps;
+  sim.source.push(project('shop/', ''));
+  await run('apply --yes');
+  store.putConditions('@fleet', store.conditions('shop'));
+  expect((await run('get')).out).toMatch(/^NAME +READY .*\n@fleet +True /);
+  expect(await runJson('get --node local')).toMatchObject([{ name: 'shop' }]);
+  sim.source.push(project('shop/', 'nodes: [local, attic]'));
+  await run('apply --yes');
+  expect((await run('get')).out).toMatch(/^NAME +NODE +READY .*\n@fleet +- +True /);
+});

@@ -68,6 +68,7 @@ describe.each(Object.entries(OUTAGES))('a node that %s', (_, setDown) => {
     await fleet.until({ ...ALL_READY, 'blog@attic': UNKNOWN, [FLEET]: UNKNOWN });
     fleet.push(declare('late', 'node: attic'));
     await fleet.until({ 'late@attic': UNKNOWN }, PROMPT_MS);
+    expect(fleet.readReady('old@attic')).toMatchObject({ status: 'Unknown', reason: 'EngineUnreachable' });
     expect(fleet.sim.deps.store.applied('old@attic')).not.toBeNull();
     setDown(false);
     await fleet.until({ ...ALL_READY, 'late@attic': READY, 'old@attic': 'absent' });
@@ -133,7 +134,8 @@ it('reports the stacks of a node that left the settings, and forgets none of the
   await fleet.start();
   await fleet.until({ ...ALL_READY, 'blog@attic': UNKNOWN, [FLEET]: UNKNOWN });
   fleet.push(remove('blog'));
-  await fleet.until({ wiki: READY, 'blog@attic': UNKNOWN });
+  await fleet.until({ wiki: READY });
+  expect(fleet.readReady('blog@attic')).toMatchObject({ status: 'Unknown', reason: 'EngineUnreachable' });
   expect(sim.deps.store.applied('blog@attic')).not.toBeNull();
   expect(fleet.listFleetEvents()).toEqual([expect.stringMatching(/^EngineUnreachable .*attic/)]);
   await fleet.stop();

@@ -1,7 +1,7 @@
 // Reads the stored status of all stacks.
 
 import type { Hold } from '../../core/state/applied.ts';
-import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
@@ -38,7 +38,9 @@ export function listStacks(
   const held = [...store.allHolds()].filter(([, list]) => !list.every(outlastsDeclaration)).map(([name]) => name);
   const unrestored = findUnrestoredReplicas(ctx);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
-  const selected = [...names].filter((name) => node === undefined || getNodeName(name) === node);
+  const selected = [...names].filter(
+    (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),
+  );
   if (node !== undefined && selected.length === 0) requireNode(ctx, node);
   return selected.sort().map((name) => ({
     ...identifyStack(name),

@@ -5,6 +5,7 @@ import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
 import type { Painter } from '../io.ts';
@@ -27,7 +28,7 @@ export function formatStatuses(
   const rows = statuses.map((status) => {
     const ready = findCondition(status, 'Ready');
     return [
-      ...(hasNodes ? [status.project, status.node] : [status.name]),
+      ...(hasNodes ? [status.project, isPseudoStack(status.name) ? '-' : status.node] : [status.name]),
       ready?.status ?? 'Unknown',
       ready?.reason ?? 'Unknown',
       status.revision?.slice(0, 7) ?? '-',

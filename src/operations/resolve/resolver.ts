@@ -12,7 +12,7 @@ import { assertComposeRuntime } from './declaration.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { runPipeline } from './pipeline.ts';
-import { Resolution, type ResolveRequest } from './resolution.ts';
+import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import type { Resolved } from './resolved.ts';
 
 /** More parallel runs of `docker compose config` gain nothing on two cores. */
@@ -52,8 +52,9 @@ export class Resolver {
   ): Promise<Resolved> {
     assertComposeRuntime(stack);
     if (this.#composeVersion === '') {
-      // An unreachable or unsupported engine is reported before any stack is resolved for it.
-      await this.#deps.engine.info();
+      // An unreachable or unsupported engine is reported before any stack is resolved for it. The stack of another node
+      // needs only Compose, so it can be validated on a host without an engine.
+      if (isOnOwnNode(this.#deps, stack.name)) await this.#deps.engine.info();
       this.#composeVersion = await this.#deps.engine.composeVersion(signal);
     }
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';

@@ -183,6 +183,13 @@ describe('commands in a clone', () => {
     expect(JSON.parse((await command('requests')).out)).toMatchObject([{ id: 'old', state: 'unknown', status: null }]);
   });
 
+  it('find the archives of a stack on another node by its bare name', async () => {
+    const remote = { ...archive, stack: 'shop@attic' };
+    await controller.publish(ref, encode({ archives: [remote] }), signal);
+    expect(JSON.parse((await command('backups', 'list', 'shop')).out)).toEqual([remote]);
+    expect(JSON.parse((await command('backups', 'list', 'shop@cellar')).out)).toEqual([]);
+  });
+
   it('list the published archives, requests and receipts', async () => {
     const pending = JSON.parse((await command('requests', 'old')).out);
     const receipt = { id: 'old', claimedAtMs: NOW, outcome: 'succeeded' };

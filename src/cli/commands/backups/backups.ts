@@ -5,6 +5,7 @@ import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
+import { matchStackAddress } from '../../../core/state/stack-address.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, type CommandContext, type Flag, textFlag } from '../../command.ts';
@@ -110,8 +111,12 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
     throw new UsageError('--published lists only the main store; omit --store');
   const published = store === undefined ? await findPublishedArchives(context) : null;
   if (published?.archives) {
+    // A clone knows no nodes, so a bare name without archives on `local` stands for the stacks of that name elsewhere.
+    const owners = published.archives.flatMap((entry) => (entry.kind === 'archive' ? [entry.stack] : []));
+    const selected = stack === undefined || owners.includes(stack) ? [stack] : matchStackAddress(stack, owners);
     const archives = published.archives.filter(
-      (entry) => stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && entry.stack === stack),
+      (entry) =>
+        stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && selected.includes(entry.stack)),
     );
     return { archives, replicas: [], nowMs: Date.now(), emptyMessage: 'the status document lists no archives' };
   }
