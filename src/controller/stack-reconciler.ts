@@ -128,6 +128,11 @@ export class StackReconciler {
       void resync.run(run.trigger);
       return DONE;
     }
+    // A stack that git declares on its new node during a move lacks only what the request is bringing.
+    const arrival =
+      evaluation.kind !== 'evaluated' && deps.store.applied(name) === null ? findClaimingRequest(deps, name) : null;
+    if (arrival !== null)
+      return reporter.updateStatus(name, null, { kind: 'held', reason: `request ${arrival} is running` });
     if (evaluation.kind !== 'evaluated')
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
     // The hold is bound to the declaration in git, which a rolled back stack is not evaluated at.

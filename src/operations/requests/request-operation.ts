@@ -3,6 +3,7 @@
 import { Fault, type FaultCode } from '../../core/fault.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
@@ -12,6 +13,7 @@ import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { planTransfer } from '../restore/plan-transfer.ts';
 import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
+import { findReplacement } from '../restore/replaced-copies.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 import { findRequestOutage } from './request-nodes.ts';
@@ -30,6 +32,8 @@ export async function planRequestOperation(
   try {
     const outage = await findRequestOutage(ctx, request);
     if (outage) throw outage;
+    const secondWriter = describeSecondWriter(ctx, request);
+    if (secondWriter !== null) return { kind: 'wait', why: secondWriter };
     switch (request.kind) {
       case 'Purge': {
         const planned = await planPurge(ctx, request, signal);
@@ -66,6 +70,22 @@ export async function planRequestOperation(
       why: ctx.deps.redact(`${error.message}${formatPortHelp(request, error)}`),
     };
   }
+}
+
+/** The older archives of a moved stack name its old copy, so a request can easily start that one by mistake. */
+function describeSecondWriter({ deps }: OperationContext, request: Request): string | null {
+  const revived =
+    request.kind === 'Recover'
+      ? request.stacks.filter((stack) => getProjectName(getRecoverTarget(request, stack)) === getProjectName(stack))
+      : request.kind === 'Restore' && getRequestTarget(request) === request.stack
+        ? [request.stack]
+        : [];
+  for (const stack of revived) {
+    const replacement = findReplacement(deps, stack);
+    if (replacement !== null && deps.store.applied(replacement) !== null)
+      return `${replacement} has taken the place of ${stack}, and both would accept writes: remove ${replacement} first, or request a restore of ${stack} with --target ${replacement}`;
+  }
+  return null;
 }
 
 /** Returns help for a port conflict, or '' for other faults. A signed request cannot be edited to use another port. */

@@ -3,7 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
-import { formatStackId, getProjectName } from '../../core/state/stack-id.ts';
+import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Vault } from '../../ports/vault.ts';
 import { isInInventory } from '../lifecycle/inventory.ts';
 import { listDeployedStacks } from '../source/stack-names.ts';
@@ -60,10 +60,14 @@ async function checkFormerScope(
         help: `if the stack has moved from there, run \`${command} --overwrite\``,
       });
   }
+  // This check comes before the one for data, so it must name the move as well.
+  const help = isInInventory(resolution.deps, former)
+    ? `to move the stack with its data and secrets, run \`windlass request move ${formatStackAddress(former)} --node ${getNodeName(id)}\`; to copy only the secrets`
+    : 'if the stack has moved';
   if (missing.size > 0)
     throw new Fault(
       'VAULT_SECRET_MISSING',
-      `the vault has ${[...missing].join(', ')} in ${from}, but not in ${to}; if the stack has moved, run \`${command}\`; otherwise set its own values, or remove those of ${from}`,
+      `the vault has ${[...missing].join(', ')} in ${from}, but not in ${to}; ${help}, run \`${command}\`; otherwise set its own values, or remove those of ${from}`,
       { data: { keys: [...missing], formerStack: former } },
     );
 }

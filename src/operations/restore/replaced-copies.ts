@@ -94,16 +94,13 @@ export async function stopReplacedCopies(
 ): Promise<readonly string[]> {
   const known = disarmed.get(ctx) ?? new Set<string>();
   disarmed.set(ctx, known);
-  const stopped: string[] = [];
-  for (const [stack, replacement] of listReplacements(ctx.deps)) {
-    if (getNodeName(stack) !== ctx.node.name) continue;
+  const stopCopy = async (stack: string, replacement: string): Promise<readonly string[]> => {
     const containers = listProjectContainers(index, getProjectName(stack));
-    if (containers.every((container) => known.has(container.id) && !isActiveContainer(container))) continue;
+    if (containers.every((container) => known.has(container.id) && !isActiveContainer(container))) return [];
     const before = await stopForGood(ctx, stack, signal);
     for (const { id } of before) known.add(id);
     if (before.every((container) => !isActiveContainer(container) && container.detail?.resources.restart === 'no'))
-      continue;
-    stopped.push(stack);
+      return [];
     publishEvent(ctx.deps, {
       stack,
       level: 'warning',
@@ -111,8 +108,18 @@ export async function stopReplacedCopies(
       message: `stopped the old copy on node ${ctx.node.name}, because ${replacement} has replaced it; its data is kept, and may hold writes that ${replacement} lacks`,
       revision: '',
     });
-  }
-  return stopped;
+    return [stack];
+  };
+  // Each copy accepts writes until it stops, so none waits for another's grace period or failure.
+  const results = await Promise.allSettled(
+    [...listReplacements(ctx.deps)]
+      .filter(([stack]) => getNodeName(stack) === ctx.node.name)
+      .map(([stack, replacement]) => stopCopy(stack, replacement)),
+  );
+  return results.flatMap((result) => {
+    if (result.status === 'rejected') throw result.reason;
+    return result.value;
+  });
 }
 
 /** A node that is wrongly taken for dead answers at once, and a dead one must not hold up the caller. */

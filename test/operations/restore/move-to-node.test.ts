@@ -1,12 +1,17 @@
 // Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
 import { afterEach, describe, expect, it } from 'vitest';
-import { liftHolds } from '../../../src/app/stacks/holds.ts';
+import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
-import { findReplacement, stopReplacedCopies } from '../../../src/operations/restore/replaced-copies.ts';
+import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
+import {
+  findReplacement,
+  listReplacements,
+  stopReplacedCopies,
+} from '../../../src/operations/restore/replaced-copies.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
@@ -101,13 +106,13 @@ class Fleet {
   }
 
   /** Runs or resumes the request in a new process. */
-  run(work: RequestOperation, process = new CrashingProcess(), onCall: (call: number) => void = () => {}) {
+  run(work: RequestOperation, process = new CrashingProcess(), onCall: (call: number) => void = () => {}, id = 'q1') {
     process.onMutation = () => {
       this.write();
       onCall(process.calls);
     };
     this.world.restart(process);
-    return this.world.sim.run(executeRequestOperation(this.world.ctx, 'q1', work, { signal: never }));
+    return this.world.sim.run(executeRequestOperation(this.world.ctx, id, work, { signal: never }));
   }
 
   expectOnlyOn(node: string, context = ''): void {
@@ -166,6 +171,47 @@ describe('a move to another node', () => {
     await fleet.world.sim.apply();
     expect(fleet.engine('b').containersOf('shop')).toMatchObject([{ id }]);
     fleet.expectOnlyOn('b');
+  });
+
+  it('names the move when git changes the node of a stack with secrets', async () => {
+    const fleet = await Fleet.deploy();
+    await fleet.push(declare('b'));
+    const { ctx, sim } = fleet.world;
+    const snapshot = await ctx.reader.read(await sim.source.fetch());
+    const node = ctx.forNode('b');
+    expect(await node.revisions.evaluate(['shop@b'], snapshot, await node.observer.observe('all'))).toMatchObject([
+      { fault: { code: 'VAULT_SECRET_MISSING', message: expect.stringContaining('request move shop@a --node b') } },
+    ]);
+  });
+
+  it('goes back to a purged node, which then counts as current', async () => {
+    const fleet = await Fleet.deploy();
+    const { world } = fleet;
+    await fleet.run(await fleet.plan());
+    const back = { kind: 'Move', stack: 'shop@b', node: 'a' };
+    expect(await fleet.tryPlan(back)).toMatchObject({ kind: 'wait' });
+    await fleet.run(await fleet.plan({ kind: 'Purge', stack: 'shop@a', volumes: 'all' }), undefined, undefined, 'q2');
+    await fleet.run(await fleet.plan(back), undefined, undefined, 'q3');
+    fleet.expectOnlyOn('a');
+    expect([...listReplacements(world.ctx.deps)]).toEqual([['shop@b', 'shop@a']]);
+  });
+
+  it('restarts the source when the operator gives up a move to a removed node', async () => {
+    const fleet = await Fleet.deploy();
+    const { world } = fleet;
+    const work = await fleet.plan();
+    world.ctx.deps.state.request.intents.put('q1', work);
+    const loseTarget = (): void => {
+      if (world.ctx.deps.state.request.restores.get('q1-shop@b')) fleet.engine('b').setReachable(false);
+    };
+    expect(await faultOf(fleet.run(work, undefined, loseTarget))).toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+    expect(await faultOf(resumeStack(world.ctx, { stack: 'shop@a' }))).toMatchObject({ code: 'LOCK_HELD' });
+    expect(fleet.listRunning()).toEqual([]);
+
+    expect(giveUpMove({ deps: world.ctx.deps, nodeNames: ['local', 'a'] }, 'shop@a')).toBe(true);
+    expect(await faultOf(fleet.run(work))).toMatchObject({ code: 'NODE_UNKNOWN' });
+    fleet.expectOnlyOn('a');
+    expect([...listReplacements(world.ctx.deps)]).toEqual([['shop@b', 'shop@a']]);
   });
 
   it('copies an image that only the source has, and leaves a tag on the target alone', async () => {
@@ -269,6 +315,31 @@ describe('a clone on another node', () => {
   });
 });
 
+describe('a restore onto another node', () => {
+  const backUp = async ({ world }: Fleet) =>
+    (await world.sim.run(backup(world.ctx, 'shop@a', { signal: never }))).archive;
+
+  it('starts a copy, and never replaces a stack that the request does not name', async () => {
+    const fleet = await Fleet.deploy();
+    const request = { kind: 'Restore', stack: 'shop@a', node: 'b', archive: await backUp(fleet) };
+    await fleet.run(await fleet.plan(request));
+    expect([fleet.listRunning(), fleet.readRows('b')[0]]).toEqual([['a', 'b'], 'a0']);
+    expect(findReplacement(fleet.world.ctx.deps, 'shop@a')).toBeNull();
+    expect(await fleet.tryPlan(request)).toMatchObject({ kind: 'wait' });
+  });
+
+  it('does not start the old copy of a moved stack', async () => {
+    const fleet = await Fleet.deploy();
+    const archive = await backUp(fleet);
+    await fleet.run(await fleet.plan());
+    const restore = { kind: 'Restore', stack: 'shop@a', archive };
+    const recover = { kind: 'Recover', stacks: ['shop@a'], archive };
+    for (const request of [restore, recover, { ...recover, node: 'local' }])
+      expect(await fleet.tryPlan(request)).toMatchObject({ kind: 'wait', why: expect.stringContaining('shop@b') });
+    expect(await fleet.tryPlan({ ...restore, target: 'shop@b' })).toMatchObject({ kind: 'plan' });
+  });
+});
+
 describe('a recovery onto another node', () => {
   async function loseNode() {
     const fleet = await Fleet.deploy();
@@ -293,6 +364,23 @@ describe('a recovery onto another node', () => {
     expect(fleet.listRunning()).toEqual(['b']);
     expect(fleet.readRows('a')[0]).toBe('a0');
     expect(await stopOld()).toEqual([]);
+  });
+
+  it('takes each stack from its own archive, also onto the local node', async () => {
+    const fleet = await Fleet.deploy();
+    const { world } = fleet;
+    await fleet.push({ 'stacks/wiki/compose.yaml': COMPOSE, 'stacks/wiki/stack.yaml': `${STACK}node: a\n` });
+    await world.sim.apply();
+    world.node('a').data.set('wiki_data', 'pages');
+    const stacks = ['shop@a', 'wiki@a'];
+    const archives: string[] = [];
+    for (const stack of stacks)
+      archives.push((await world.sim.run(backup(world.ctx, stack, { signal: never }))).archive);
+    fleet.engine('a').setReachable(false);
+    const [archive, ...moreArchives] = archives;
+    await fleet.run(await fleet.plan({ kind: 'Recover', stacks, archive, moreArchives, node: 'local' }));
+    expect([fleet.readRows('local'), world.readMount('wiki-db-1', '/data')]).toEqual([['a0'], 'pages']);
+    expect(Object.fromEntries(listReplacements(world.ctx.deps))).toEqual({ 'shop@a': 'shop', 'wiki@a': 'wiki' });
   });
 
   it('leaves the old copy in charge if the recovery fails', async () => {

@@ -7,7 +7,7 @@ import { dropUnfinishedWork, markReplaced } from '../replaced-copies.ts';
  * Applies only once the target's node is removed from the settings, because nothing can confirm that the target has
  * stopped. The request then restarts the source. Returns false if the stack has no such move.
  */
-export function giveUpMove({ deps, nodeNames }: OperationContext, stack: string): boolean {
+export function giveUpMove({ deps, nodeNames }: Pick<OperationContext, 'deps' | 'nodeNames'>, stack: string): boolean {
   const { state } = deps;
   for (const [id, work] of state.request.intents.entries()) {
     const record = state.request.clones.get(id);
