@@ -16,10 +16,12 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { localPlaintextFiles } from '../../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../../src/adapters/files/project-folder.ts';
+import { runProgram } from '../../../src/adapters/files/remote/node-writer.ts';
 import { RemoteFolders } from '../../../src/adapters/files/remote/remote-folders.ts';
 import { RemoteHostFiles } from '../../../src/adapters/files/remote/remote-host-files.ts';
 import { RemoteNode } from '../../../src/adapters/files/remote/remote-node.ts';
 import { RemotePlaintextFiles } from '../../../src/adapters/files/remote/remote-plaintext-files.ts';
+import { restoreOnFailure } from '../../../src/adapters/files/remote/write-steps.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { recordIntent } from '../../../src/core/state/file-record.ts';
 import type { Written } from '../../../src/ports/files.ts';
@@ -106,6 +108,25 @@ test('a connection that is lost at any command tears no file, and the next run f
     expect([readText('conf'), readText('a/b')]).toEqual([`v${cutAt}`, `v${cutAt}`]);
     expect(readdirSync(getTree(), { recursive: true }).sort()).toEqual(['a', 'a/b', 'conf']);
   }
+});
+
+test('names with braces and quotes are written, updated and removed', async () => {
+  const name = `{{}}/{} it's "$HOME" \\ #{}`;
+  const before = await files.materialize(describeFiles({ [name]: '1' }));
+  const written = await files.materialize(describeFiles({ [name]: '2' }, before));
+  expect(readText(name)).toBe('2');
+  await files.materialize(describeFiles({}, written));
+  expect(readdirSync(getTree())).toEqual([]);
+});
+
+test('a write in place that fails halfway leaves the old content', async () => {
+  await files.materialize(describeFiles({ conf: 'old' }));
+  const tear = runProgram('dd', 'if=/dev/zero', 'of=./conf', 'count=1');
+  const actions = [restoreOnFailure('./conf', 3n, [...tear, '-false'])];
+  await expect(node.write(getTree(), (writer) => writer.runOrThrow([{ folder: '', actions }]))).rejects.toMatchObject({
+    code: 'FILES_FAILED',
+  });
+  expect(readText('conf')).toBe('old');
 });
 
 test('a folder that becomes a link after planning is not written through', async () => {

@@ -11,7 +11,6 @@ import {
   type HelperSession,
 } from '../../docker/helper/helper-containers.ts';
 import { packTar, type TarEntry } from '../../docker/helper/tar-format.ts';
-import { UnsafeEntryError } from '../files-fault.ts';
 import type { EntryStats } from '../folder-view.ts';
 import { describeExit } from './node-reader.ts';
 
@@ -35,11 +34,10 @@ export interface WriteStep {
 export type Action = readonly string[];
 
 export function runProgram(...command: string[]): Action {
-  const name = command.find((argument) => argument.includes('{}'));
-  // `find` would replace the braces, and it has no way to escape them.
-  if (name !== undefined)
-    throw new UnsafeEntryError(name, 'has `{}` in its name, which is not supported on a remote node');
-  return ['-exec', ...command, ';'];
+  if (!command.some((argument) => argument.includes('{}'))) return ['-exec', ...command, ';'];
+  // `find` replaces `{}` and has no way to escape it, so `env` puts the two braces together afterwards.
+  const quote = (argument: string): string => `'${argument.replace(/['\\]/g, '\\$&').replaceAll('{}', "{''}")}'`;
+  return ['-exec', 'env', '-S', command.map(quote).join(' '), ';'];
 }
 
 export const ignoreFailure = (action: Action): Action => ['(', ...action, '-o', '-true', ')'];

@@ -25,6 +25,7 @@ import {
   moveToSaved,
   overwrite,
   REMOVE_STAGED,
+  restoreOnFailure,
 } from './write-steps.ts';
 
 const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
@@ -320,14 +321,12 @@ function buildPlaceStep({ file, existing, force, copy, method, sizeBytes }: Stag
     expects: existing && !force ? { name, stats: existing } : undefined,
     actions,
   });
-  if (method === 'overwrite') return step(runProgram('rm', from), overwrite(source, to, sizeBytes));
-  // Unlike chmod, tar sets the mode without following a link.
-  if (method === 'overwrite-with-mode')
-    return step(
-      runProgram('rm', from),
-      runProgram('tar', '-xpmf', `${source}.tar`, '--overwrite', '--no-same-owner'),
-      runProgram('sync', to),
-    );
+  if (existing !== null && method !== 'rename') {
+    // Unlike chmod, tar sets the mode without following a link.
+    const extract = runProgram('tar', '-xpmf', `${source}.tar`, '--overwrite', '--no-same-owner');
+    const write = method === 'overwrite' ? overwrite(source, to, sizeBytes) : [...extract, ...runProgram('sync', to)];
+    return step(runProgram('rm', from), restoreOnFailure(to, existing.size, write));
+  }
   if (existing !== null) return step(runProgram('mv', '-fT', from, to));
   // The engine creates an empty folder in place of a missing mount source. `rmdir` removes nothing else.
   return step(ignoreFailure([...runProgram('test', '-d', to), ...runProgram('rmdir', to)]), moveIfAbsent(from, to));

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { NumericUser } from '../../../ports/files.ts';
+import { HELPER_TMP } from '../../docker/helper/helper-containers.ts';
 import { PathBlockedError } from '../open-folder.ts';
 import { getBaseName, getParentPath } from '../tree-paths.ts';
 import { listPathChain } from './node-reader.ts';
@@ -14,6 +15,9 @@ import {
   type WriteStep,
 } from './node-writer.ts';
 import type { RemoteView } from './remote-view.ts';
+
+/** The old content of a file that is overwritten is kept in the node's memory. */
+const MAX_RESTORED_BYTES = 64n * 1024n * 1024n;
 
 export const createStagedName = (): string => `.wl-new-${randomBytes(12).toString('hex')}`;
 
@@ -45,6 +49,17 @@ export const overwrite = (source: string, target: string, sizeBytes: number): Ac
     ...runProgram('dd', 'if=/dev/null', 'bs=1', `seek=${sizeBytes}`, 'conv=nocreat,fsync', ...output),
   ];
 };
+
+/** Runs `action`, which writes `target` in place. If it fails, the old content is written back and the step fails. */
+export function restoreOnFailure(target: string, oldSizeBytes: bigint, action: Action): Action {
+  if (oldSizeBytes > MAX_RESTORED_BYTES) return action;
+  const old = `${HELPER_TMP}/old-content`;
+  const input = [`if=${target}`, 'iflag=nofollow,nonblock,count_bytes', `count=${oldSizeBytes}`];
+  return [
+    ...runProgram('dd', ...input, `of=${old}`, 'bs=1M', 'status=none'),
+    ...['(', ...action, '-o', ...overwrite(old, target, Number(oldSizeBytes)), '-false', ')'],
+  ];
+}
 
 /** Returns the folders that must be created for `path` to be one, outermost first. Throws if an entry is in the way. */
 export async function listMissingFolders(view: RemoteView, path: string): Promise<string[]> {
