@@ -4,27 +4,30 @@ import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../resolve/paths.ts';
-import type { ResolvedStack } from './stack-mounts.ts';
+import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mounts.ts';
 
 /** A source that is on neither host is created by the engine, as it is on a single host. */
 export async function findControllerOnlyMount(
   { hostFiles, settings, source: git }: Dependencies,
-  { stack: { name: stack }, snapshot, resolved }: ResolvedStack,
+  subject: ResolvedStack,
 ): Promise<Fault | null> {
+  const { stack, snapshot, resolved } = subject;
   const sides = await hostFiles.getSides?.();
   if (!sides) return null;
   // A restore brings the data of the host roots from its archive.
   const restored = git.variant?.(snapshot.revision.commit) ? (settings.hostRoots ?? []) : [];
   const delivered = [getStacksDir(settings.stateDir), ...restored];
-  const sources = listMountSources(await resolved.modelText())
-    .map(({ path }) => path)
-    .filter((path) => delivered.every((root) => pathWithin(root, path) === null));
+  const jobMounts = listContainerJobs(subject).flatMap((job) => listJobMounts(job, resolved.desired));
+  const sources = [
+    ...listMountSources(await resolved.modelText()).map(({ path }) => path),
+    ...jobMounts.flatMap(({ source }) => source ?? []),
+  ].filter((path) => delivered.every((root) => pathWithin(root, path) === null));
   for (const source of new Set(sources)) {
     if ((await sides.node.stat(source)) !== null) continue;
     // A path that the controller cannot inspect may still hold the data.
     const here = await sides.controller.inspect(source).catch(() => ({ kind: 'other', isEmpty: false }));
     if (here !== null && !(here.kind === 'directory' && here.isEmpty))
-      return createNotOnNodeFault(stack, source, source);
+      return createNotOnNodeFault(stack.name, source, source);
   }
   return null;
 }
