@@ -1,4 +1,4 @@
-// Keeps one helper container with the node's root directory for a series of commands, because a switch runs dozens of
+// Keeps a helper container with the node's root directory for a series of commands, because a switch runs dozens of
 // them while the services are down.
 
 import type { HelperContainers, HelperResult, HelperSession } from '../docker/helper/helper-containers.ts';
@@ -7,9 +7,16 @@ import { NODE_ROOT } from '../files/remote/read-session.ts';
 const IDLE_MS = 10_000;
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 
+interface Slot {
+  session: Promise<HelperSession>;
+  /** The signal of the running commands. */
+  signal: AbortSignal;
+  running: number;
+}
+
 export class NodeRootSession {
   readonly #helpers: Pick<HelperContainers, 'open'>;
-  #current: Promise<HelperSession> | null = null;
+  readonly #slots = new Set<Slot>();
   /** After a lost connection, their last command may still be moving or deleting data on the node. */
   readonly #interrupted = new Set<HelperSession>();
   readonly #remembered = new Map<string, string | null>();
@@ -23,12 +30,12 @@ export class NodeRootSession {
   async run(command: readonly string[], signal: AbortSignal): Promise<HelperResult> {
     clearTimeout(this.#idleTimer);
     this.#running++;
-    this.#current = this.#current?.then((session) => (session.isConnected() ? session : this.#open())) ?? this.#open();
-    const opening = this.#current;
+    const slot = this.#takeSlot(signal);
+    const opening = slot.session;
     try {
       return await (await opening).run({ command, signal, timeoutMs: COMMAND_TIMEOUT_MS });
     } catch (error) {
-      if (this.#current === opening) this.#current = null;
+      this.#slots.delete(slot);
       this.#remembered.clear();
       const session = await opening.catch(() => null);
       if (session) this.#interrupted.add(session);
@@ -36,29 +43,52 @@ export class NodeRootSession {
       await session?.kill().catch(() => {});
       throw error;
     } finally {
+      slot.running--;
       if (--this.#running === 0) this.#idleTimer = setTimeout(() => this.close(), IDLE_MS).unref();
     }
   }
 
-  /** Caches a fact about the engine or the helper image until the container is closed. */
+  /** Caches a fact about the engine or the helper image until the containers are closed. */
   async remember(key: string, read: () => Promise<string | null>): Promise<string | null> {
     const value = this.#remembered.has(key) ? (this.#remembered.get(key) ?? null) : await read();
-    if (this.#current !== null) this.#remembered.set(key, value);
+    if (this.#slots.size > 0) this.#remembered.set(key, value);
     return value;
   }
 
   close(): void {
     this.#remembered.clear();
     clearTimeout(this.#idleTimer);
-    this.#current?.then((session) => session.close()).catch(() => {});
-    this.#current = null;
+    for (const slot of this.#slots) slot.session.then((session) => session.close()).catch(() => {});
+    this.#slots.clear();
+  }
+
+  /** A cancellation removes the container, so commands with different signals never run in one at the same time. */
+  #takeSlot(signal: AbortSignal): Slot {
+    const slots = [...this.#slots];
+    const slot = slots.find((slot) => slot.signal === signal) ?? slots.find(({ running }) => running === 0);
+    if (slot === undefined) {
+      const created = { session: this.#open(), signal, running: 1 };
+      this.#slots.add(created);
+      return created;
+    }
+    slot.session = slot.session.then(async (session) => {
+      await this.#killInterrupted();
+      return session.isConnected() ? session : this.#open();
+    });
+    slot.signal = signal;
+    slot.running++;
+    return slot;
   }
 
   async #open(): Promise<HelperSession> {
+    await this.#killInterrupted();
+    return await this.#helpers.open([{ source: '/', target: NODE_ROOT, readOnly: false }]);
+  }
+
+  async #killInterrupted(): Promise<void> {
     for (const interrupted of this.#interrupted) {
       await interrupted.kill();
       this.#interrupted.delete(interrupted);
     }
-    return await this.#helpers.open([{ source: '/', target: NODE_ROOT, readOnly: false }]);
   }
 }
