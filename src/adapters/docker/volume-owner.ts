@@ -10,8 +10,7 @@ const MOUNT_POINT = 'windlass-volume';
 export const helperLabel = LABELS.helper;
 /** The value of that label for a helper that only reaches a node's files. Observation and events ignore it. */
 export const FILES_HELPER = 'files';
-/** Records the host and process that created a helper container. */
-export const helperOwnerLabel = 'dev.windlass.helper-owner';
+export const helperOwnerLabel = LABELS.helperOwner;
 
 export async function chownVolumeRoot(
   client: ApiClient,

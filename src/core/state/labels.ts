@@ -13,4 +13,6 @@ export const LABELS = {
   retained: 'dev.windlass.retained',
   /** Marks a temporary container that accesses data for Windlass. The value is its purpose. */
   helper: 'dev.windlass.helper',
+  /** The host and process that created a helper container. */
+  helperOwner: 'dev.windlass.helper-owner',
 } as const;

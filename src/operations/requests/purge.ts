@@ -3,6 +3,7 @@
 import { Fault } from '../../core/fault.ts';
 import type { Purge } from '../../core/spec/kinds/request.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import type { Observed, ObservedVolume } from '../../core/state/observed.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
@@ -73,6 +74,9 @@ export async function planPurge(ctx: OperationContext, request: Purge, signal: A
   const { stack } = request;
   const { names, observed } = selection;
   for (const container of observed.containers) {
+    // A command that crashed or lost its connection leaves its helper container behind. The purge removes it.
+    const owner = container.labels[LABELS.helperOwner];
+    if (owner !== undefined && deps.settings.hasEnded(owner)) continue;
     const used = container.mounts.find((mount) => mount.kind === 'volume' && names.has(mount.name));
     if (used) {
       const fleet = container.project === getProjectName(stack) ? await loadValidFleet(ctx) : null;
@@ -122,8 +126,9 @@ export async function purge(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const ctx = parent.forStack(plan.stack);
-  const { payloads, state } = ctx.deps;
+  const { payloads, settings, state } = ctx.deps;
   if (!payloads) throw new Fault('USAGE', 'cannot purge: volume access is not available on this engine');
+  await payloads.removeStaleHelpers(settings.hasEnded, signal);
   for (const { name, createdAt } of plan.volumes) {
     signal.throwIfAborted();
     const volume = await payloads.inspectVolume(name, signal);

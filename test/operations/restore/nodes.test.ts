@@ -4,6 +4,7 @@ import { BackupSchedule } from '../../../src/controller/backup-schedule.ts';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Purge } from '../../../src/core/spec/kinds/request.ts';
+import { LABELS } from '../../../src/core/state/labels.ts';
 import { getNodeName } from '../../../src/core/state/stack-id.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readArchive, readArchiveGroup } from '../../../src/operations/archive/read-archive.ts';
@@ -133,6 +134,25 @@ describe('a stack with a namesake on another node', () => {
     await world.sim.clock.advance(RESTORE_GRACE_MS);
     expect(await removeExpiredData(world.ctx.forNode('attic'), never)).toEqual([]);
     expect(await removeExpiredData(world.ctx, never)).toEqual(['shop_data_before_g1']);
+  });
+
+  it('is purged despite the helper container of a process that has exited', async () => {
+    await deployFleet();
+    const attic = world.node('attic').world;
+    const { spec } = attic.container('shop-web-1');
+    attic.remove('shop-web-1');
+    attic.engine.create({ ...spec, name: 'helper', labels: { [LABELS.helper]: 'tar', [LABELS.helperOwner]: 'cli' } });
+    const { deps, observer } = world.ctx.forNode('attic');
+    await observer.observe('all');
+    const request = { stack: 'shop@attic', volumes: 'all' } as Purge;
+    expect((await planPurge(world.ctx, request, never)).kind).toBe('wait');
+
+    vi.spyOn(deps.settings, 'hasEnded').mockImplementation((owner) => owner === 'cli');
+    Object.assign(deps, { payloads: { ...world.payloads('attic'), removeStaleHelpers: async () => attic.remove('helper') } });
+    const planned = await planPurge(world.ctx, request, never);
+    if (planned.kind === 'wait') throw new Error(planned.why);
+    await purge(world.ctx, planned.plan, never);
+    expect(listVolumes('attic')).toEqual([]);
   });
 
   it('is restarted later if its node was lost during a backup', async () => {

@@ -201,6 +201,7 @@ ${minDelay ? `    minDelay: ${minDelay}\n` : ''}  - { operation: deploy, stacks:
       inspectVolume: async (name: string) =>
         volumes.has(name) ? ({ name, createdAt: this.#createdAt.get(name) ?? 'first' } as never) : null,
       volumeSizeBytes: async () => null,
+      removeStaleHelpers: async () => [],
       removeVolume: async (name: string) => {
         this.onRemove(name);
         volumes.delete(name);
