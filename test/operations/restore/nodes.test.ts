@@ -148,7 +148,9 @@ describe('a stack with a namesake on another node', () => {
     expect((await planPurge(world.ctx, request, never)).kind).toBe('wait');
 
     vi.spyOn(deps.settings, 'hasEnded').mockImplementation((owner) => owner === 'cli');
-    Object.assign(deps, { payloads: { ...world.payloads('attic'), removeStaleHelpers: async () => attic.remove('helper') } });
+    Object.assign(deps, {
+      payloads: { ...world.payloads('attic'), removeStaleHelpers: async () => attic.remove('helper') },
+    });
     const planned = await planPurge(world.ctx, request, never);
     if (planned.kind === 'wait') throw new Error(planned.why);
     await purge(world.ctx, planned.plan, never);
