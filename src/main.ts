@@ -10,6 +10,8 @@ process.on('warning', (warning) => {
 
 /** The process exits this long after a forced shutdown, even if some work has not stopped. */
 const GRACE_MS = 5_000;
+/** The process exits this long after its controller has stopped. Work abandoned on a silent node would retry for minutes. */
+const LINGER_MS = 2_000;
 
 const argv = process.argv.slice(2);
 if (argv[0] === '--version' || argv[0] === 'version') {
@@ -34,6 +36,7 @@ async function main(): Promise<number> {
   const abort = new AbortController();
   let drains = false;
   let checksPaths = false;
+  let isController = false;
   const forceShutdown = (): void => {
     setTimeout(() => process.exit(1), GRACE_MS).unref();
     abort.abort(new Fault('CANCELLED', 'cancelled by a forced shutdown'));
@@ -64,6 +67,7 @@ async function main(): Promise<number> {
     forceStop: abort.signal,
     onCommand: (command) => {
       drains = command.drains ?? false;
+      isController = command.path[0] === 'run';
       // The commands that drain are those that change containers.
       checksPaths = drains || command.path[0] === 'doctor';
     },
@@ -74,5 +78,7 @@ async function main(): Promise<number> {
   });
   process.off('SIGINT', onSignal);
   process.off('SIGTERM', onSignal);
+  // The empty write waits for the output that is still buffered.
+  if (isController) setTimeout(() => process.stdout.write('', () => process.exit(code)), LINGER_MS).unref();
   return code;
 }

@@ -115,6 +115,16 @@ export class RemoteFleet {
     this.#controller?.kill('SIGCONT');
   }
 
+  /** Sends SIGTERM and returns the exit code. */
+  async stopController(): Promise<number | null> {
+    const controller = this.#controller;
+    if (!controller?.kill('SIGTERM')) throw new Error(`no controller is running:\n${this.log}`);
+    return await this.waitFor(
+      () => controller.exitCode,
+      (code) => code !== null,
+    );
+  }
+
   /** Kills only the controller, so its children are left behind as after a crash. */
   async killController(): Promise<void> {
     if (this.#controller?.kill('SIGKILL')) await once(this.#controller, 'exit');
