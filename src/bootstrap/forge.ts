@@ -81,20 +81,24 @@ async function locateForge(remoteUrl: string, options: TransportOptions): Promis
   return 'problem' in address ? null : address;
 }
 
-/** These are the variables of each forge's own CLI. A token that is meant for another server is left out. */
+/**
+ * These are the variables of each forge's own CLI. Any server can look like a forge, so a token goes only to the host
+ * that is named with it, or else to the service that its CLI defaults to.
+ */
 function listTokenVariables({ kind, url }: ForgeAddress, env: TransportOptions['env']): readonly string[] {
-  const isForThisHost = (...hostVariables: string[]): boolean => {
-    const host = hostVariables.map((name) => env[name]).find(Boolean);
-    if (!host) return true;
-    return URL.parse(host.includes('://') ? host : `https://${host}`)?.hostname === new URL(url).hostname;
+  const { protocol, hostname } = new URL(url);
+  const isThisHost = (host: string | undefined): boolean => {
+    const named = host ? URL.parse(host.includes('://') ? host : `https://${host}`) : null;
+    return named?.hostname === hostname && (protocol === 'https:' || named.protocol === protocol);
   };
   const names = ['WINDLASS_FORGE_TOKEN'];
   if (kind === 'github') {
-    if (findPublicForgeKind(url) !== null) names.push('GH_TOKEN', 'GITHUB_TOKEN');
-    else if (isForThisHost('GH_HOST')) names.push('GH_ENTERPRISE_TOKEN', 'GITHUB_ENTERPRISE_TOKEN');
+    if (findPublicForgeKind(url) === 'github' && protocol === 'https:') names.push('GH_TOKEN', 'GITHUB_TOKEN');
+    else if (isThisHost(env['GH_HOST'])) names.push('GH_ENTERPRISE_TOKEN', 'GITHUB_ENTERPRISE_TOKEN');
   } else if (kind === 'gitlab') {
-    if (isForThisHost('GITLAB_HOST', 'GL_HOST')) names.push('GITLAB_TOKEN');
-  } else if (isForThisHost('GITEA_SERVER_URL', 'GITEA_INSTANCE_URL')) names.push('GITEA_TOKEN', 'FORGEJO_TOKEN');
+    if (isThisHost(env['GITLAB_HOST'] || env['GL_HOST'] || 'gitlab.com')) names.push('GITLAB_TOKEN');
+  } else if (isThisHost(env['GITEA_SERVER_URL'] || env['GITEA_INSTANCE_URL']))
+    names.push('GITEA_TOKEN', 'FORGEJO_TOKEN');
   return names;
 }
 

@@ -19,9 +19,12 @@ export interface PublishedLookup {
   readonly host: HostFacts | null;
 }
 
-/** Whether the user pointed the command at a state directory or a repository. */
-const isConfigured = ({ flags }: CommandContext, host: HostFacts): boolean =>
-  host.hasSource || flags['state'] !== undefined || Boolean(process.env['WINDLASS_STATE']);
+export const namesStateDirectory = ({ flags }: CommandContext): boolean =>
+  flags['state'] !== undefined || Boolean(process.env['WINDLASS_STATE']);
+
+/** Whether this machine has a state directory or a repository of its own to answer about. */
+const isConfigured = (context: CommandContext, host: HostFacts): boolean =>
+  host.isUsed || host.hasSource || namesStateDirectory(context);
 
 /** Reads the document and logs its age or its problem. Returns null if this machine's own state applies. */
 export async function lookUpPublished(
@@ -45,16 +48,19 @@ export async function lookUpPublished(
 }
 
 /**
- * Returns null if the local store applies. `archives` is null if there is no document, but the user named a state
- * directory to list. Otherwise a missing list throws STATUS_UNKNOWN.
+ * Returns null if the local store applies. `archives` is null if there is no document, but this machine has a
+ * state directory to list. Otherwise a missing list throws STATUS_UNKNOWN.
  */
 export async function findPublishedArchives(
   context: CommandContext,
 ): Promise<{ readonly archives: readonly PublishedArchive[] | null } | null> {
   const lookup = await lookUpPublished(
     context,
-    async ({ isUsed, hasExternalArchives }) =>
-      isUsed || hasExternalArchives || (await (await context.openApp('state')).backups.list({})).length > 0,
+    // State without a trust anchor may be left from a trial, and must not hide the archives of the clone's fleet.
+    async ({ isUsed, fleet, hasExternalArchives }) =>
+      (isUsed && (fleet !== null || namesStateDirectory(context) || context.flags['config'] !== undefined)) ||
+      hasExternalArchives ||
+      (await (await context.openApp('state')).backups.list({})).length > 0,
   );
   if (lookup === null) return null;
   const { reading, host } = lookup;

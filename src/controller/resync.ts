@@ -113,10 +113,13 @@ export class Resync {
     this.#lastCommit = snapshot.revision.commit;
     this.#conflicts.clear();
     monitor.trackExternalContainers(evaluations);
+    const restored = new Set(
+      restoring.filter(({ id }) => deps.state.request.restores.get(id)?.endedAtMs !== 0).map(({ plan }) => plan.target),
+    );
     for (const evaluation of evaluations) {
-      // A reconcile that ended meanwhile saw a newer state, whose status must not be overwritten with this one.
-      if (queue.hasEndedSince(evaluation.name, mark) && evaluation.kind === 'evaluated')
-        queue.hint(evaluation.name, trigger);
+      // A reconcile or restore that ended meanwhile saw a newer state, whose status must not be overwritten with this one.
+      const isOutdated = queue.hasEndedSince(evaluation.name, mark) || restored.has(evaluation.name);
+      if (isOutdated && evaluation.kind === 'evaluated') queue.hint(evaluation.name, trigger);
       else this.#queueOrReport(evaluation, restoring, trigger);
     }
     onEvaluated();

@@ -64,7 +64,7 @@ const harness: ForgeHarness = {
   manyPullRequests: 6,
   mergeStyles: MERGE_STYLES,
   async open(token) {
-    const env = { GITEA_TOKEN: tokens[token] };
+    const env = { GITEA_TOKEN: tokens[token], GITEA_INSTANCE_URL: repository.url };
     return (await connectForge(repository.url, { env, readCredential: async () => null }))!.forge!;
   },
   pushBranch: (name) => commitFile({ branch: 'main', new_branch: name }),

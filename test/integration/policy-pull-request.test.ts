@@ -29,7 +29,7 @@ afterAll(async () => {
 });
 
 async function windlass(...argv: readonly string[]): Promise<Record<string, unknown>> {
-  const options = { cwd: people.fleet, env: { ...people.env, GITEA_TOKEN: token } };
+  const options = { cwd: people.fleet, env: { ...people.env, WINDLASS_FORGE_TOKEN: token } };
   const { stdout } = await promisify(execFile)(process.execPath, [PROGRAM, ...argv, '-o', 'json'], options);
   return JSON.parse(stdout) as Record<string, unknown>;
 }

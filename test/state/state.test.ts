@@ -70,6 +70,7 @@ const KEYS = {
     groupBackups: 'grouping/',
     activeDrills: 'drilling/',
     replicatedAtMs: 'replica-last/',
+    replicaOnlyIds: 'replica-only/',
     replicaFailures: 'replica-failing/',
     replicaCopies: 'replica-has/',
   },

@@ -12,6 +12,8 @@ export interface ControllerInventory {
   readonly stacks: readonly string[];
   /** Null if the archives could not be listed. */
   readonly archives: readonly PublishedArchive[] | null;
+  /** The IDs of further archives that only a replica has. Null if a replica may have any. */
+  readonly replicaOnly?: readonly string[] | null | undefined;
   /** Whether the lists are current, whole and about this fleet, so that absence from them proves something. */
   readonly isComplete: boolean;
 }
@@ -72,7 +74,7 @@ export function findArchive(
     throw new UsageError(`archive ID ${prefix} matches ${others.length + 1} archives; use more digits`);
   if (archive === undefined) {
     const isFull = prefix.length === 64;
-    if (isFull && (allowsUnknown || !inventory?.archives || !inventory.isComplete)) return null;
+    if (isFull && (allowsUnknown || !provesAbsence(inventory, prefix, need))) return null;
     if (!inventory?.archives) throw createUnknownListError();
     const ids = archives.flatMap((entry) => (entry.kind !== 'damaged' && fitsNeed(entry, need) ? entry.id : []));
     const closest = findClosestMatch(prefix.slice(0, 12), ids.map(shortenId));
@@ -91,6 +93,13 @@ export function findArchive(
       ? `${shortenId(archive.id)} is a group archive\n  help     use its member ${shortenId(member.archive)}, or windlass request recover`
       : `archive ${shortenId(archive.id)} holds ${listArchiveStacks(archive).join(', ')}, not ${need.stacks.join(', ')}\n  help     name the archived stack; --target or --rename gives it another name`,
   );
+}
+
+function provesAbsence(inventory: ControllerInventory | null, id: string, need: ArchiveNeed): boolean {
+  if (!inventory?.archives || !inventory.isComplete) return false;
+  if (inventory.replicaOnly === null || inventory.replicaOnly?.includes(id)) return false;
+  // A recovery may be requested on a new controller, before its archive is imported.
+  return !need.acceptsGroup || inventory.archives.length > 0;
 }
 
 const shortenId = (id: string): string => id.slice(0, 12);

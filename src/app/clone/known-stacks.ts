@@ -1,17 +1,22 @@
 // Checks that the stacks in a new request exist, as far as the controller's lists and git history can tell.
 
+import { listRequestTargets } from '../../core/spec/kinds/request.ts';
 import { findClosestMatch, formatNameList } from '../../core/spec/suggest.ts';
 import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
+import { parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import type { Clone } from '../../ports/clone.ts';
+import type { Clone, FileChange } from '../../ports/clone.ts';
 import { type ControllerInventory, listKnownStacks } from './known-archives.ts';
 
 /** The files that can make a folder a stack, or give it another name. */
 const STACK_FILE = /^(?!requests\/|trust\/)(?:(?:.*\/)?([^/]+)\/)?[^/]+\.ya?ml$/;
 const MAX_FILES_READ = 10;
+const MAX_REQUESTS_READ = 200;
 
 export interface StackCheck {
   readonly stacks: readonly string[];
+  /** The stacks that the checkout declares. */
+  readonly declared: readonly string[];
   /** A purge is for a stack that is gone, whose volumes may never have been deployed from git. */
   readonly mayBeGone: boolean;
   readonly allowsUnknown: boolean;
@@ -22,9 +27,9 @@ export async function checkStacks(
   clone: Clone,
   commit: string,
   inventory: ControllerInventory | null,
-  { stacks, mayBeGone, allowsUnknown }: StackCheck,
+  { stacks, declared, mayBeGone, allowsUnknown }: StackCheck,
 ): Promise<readonly string[]> {
-  const listed = listKnownStacks(inventory);
+  const listed = [...new Set([...listKnownStacks(inventory), ...declared])];
   // The request's schema reports a name that no stack can have.
   const unlisted = stacks.filter((stack) => /^[a-z0-9_-]+$/.test(stack) && !listed.includes(stack));
   const elsewhere = stacks.filter((stack) => stack.includes('@') && !listed.includes(stack));
@@ -35,15 +40,14 @@ export async function checkStacks(
     );
   const warnings = elsewhere.map((stack) => `this clone cannot confirm that stack ${stack} exists`);
   if (unlisted.length === 0) return warnings;
-  const paths = [...new Set((await clone.history(commit, '')).map(({ path }) => path))].filter((path) =>
-    STACK_FILE.test(path),
-  );
+  const history = await clone.history(commit, '');
+  const paths = [...new Set(history.map(({ path }) => path))].filter((path) => STACK_FILE.test(path));
   const getFolder = (path: string): string | undefined => STACK_FILE.exec(path)?.[1];
   const folders = [...new Set(paths.flatMap((path) => getFolder(path) ?? []))];
   for (const stack of unlisted.filter((name) => !folders.includes(name))) {
     const closest = findClosestMatch(stack, [...listed, ...folders]);
     const nearby = paths.filter((path) => [undefined, closest].includes(getFolder(path)));
-    if (await isNamedIn(clone, commit, nearby, stack)) continue;
+    if ((await isNamedIn(clone, history, nearby, stack)) || (await isRequestTarget(clone, history, stack))) continue;
     const problem = `stack ${stack} not found in git${inventory === null ? '' : ` or in ${inventory.origin}`}`;
     if (!allowsUnknown && (closest !== null || (inventory?.isComplete && !mayBeGone)))
       throw new UsageError(
@@ -58,11 +62,28 @@ export async function checkStacks(
   return warnings;
 }
 
-/** A file can name its stack differently from its folder. */
-async function isNamedIn(clone: Clone, commit: string, paths: readonly string[], stack: string): Promise<boolean> {
+/** A file can name its stack differently from its folder. Of a deleted file, the last version is read. */
+async function isNamedIn(
+  clone: Clone,
+  history: readonly FileChange[],
+  paths: readonly string[],
+  stack: string,
+): Promise<boolean> {
   for (const path of paths.slice(0, MAX_FILES_READ)) {
+    const written = history.find((change) => change.path === path && change.oid !== null);
+    const file = written && (await clone.file(written.commit, path));
+    if (file && (decodeUtf8(file.bytes) ?? '').split(/[^\w-]+/).includes(stack)) return true;
+  }
+  return false;
+}
+
+/** A clone, a move or a renaming restore creates a stack that git never declares. */
+async function isRequestTarget(clone: Clone, history: readonly FileChange[], stack: string): Promise<boolean> {
+  const written = history.filter(({ path, oid }) => oid !== null && parseRequestPath(path) !== null);
+  for (const { commit, path } of written.slice(0, MAX_REQUESTS_READ)) {
     const file = await clone.file(commit, path);
-    if (file !== null && (decodeUtf8(file.bytes) ?? '').split(/[^\w-]+/).includes(stack)) return true;
+    const request = file && readRequest(path, file.bytes).file?.request;
+    if (request && listRequestTargets(request).includes(stack)) return true;
   }
   return false;
 }

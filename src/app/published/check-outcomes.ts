@@ -1,6 +1,7 @@
 // Adds what the status document knows to the requests of `check`. It never changes whether the check passes.
 import type { StatusDocument, StatusReading } from '../../core/published/document.ts';
 import type { Request } from '../../core/spec/kinds/request.ts';
+import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import { readRequest, requestPath } from '../../core/trust/request/request-file.ts';
 import type { Clone } from '../../ports/clone.ts';
@@ -21,11 +22,12 @@ export async function addOutcomes(
 ): Promise<{ readonly requests: readonly CheckedRequest[]; readonly reading: StatusReading }> {
   const reading = await readPublishedStatus(clone, nowMs);
   const { commit } = await clone.head();
+  const isMerged = commit !== null && (await isOnTrackedBranch(clone, commit));
   const requests: CheckedRequest[] = [];
   for (const row of rows) {
     const file = reading.kind === 'verified' && commit !== null ? await clone.file(commit, requestPath(row.id)) : null;
     if (reading.kind !== 'verified' || file === null) {
-      requests.push(withoutOutcome(row));
+      requests.push(withoutOutcome(row, isMerged));
       continue;
     }
     const summary = reading.document.requests.find(({ id }) => id === row.id);
@@ -45,24 +47,34 @@ export async function addOutcomes(
       ...(summary?.isFinished ? [`another request with this ID has already finished (${summary.state})`] : []),
       ...(request && row.on === null ? listDoubts(request, reading.document) : []),
     ];
-    requests.push(withoutOutcome({ ...row, doubts }));
+    requests.push(withoutOutcome({ ...row, doubts }, isMerged));
   }
   return { requests, reading };
 }
 
+async function isOnTrackedBranch(clone: Clone, commit: string): Promise<boolean> {
+  const file = await clone.file(commit, ANCHOR_PATH);
+  const parsed = file && readAnchorHint(file.bytes);
+  if (!parsed || 'error' in parsed) return false;
+  for (const base of await clone.bases([parsed.hint.ref])) if (await clone.descends(base.commit, commit)) return true;
+  return false;
+}
+
 /** A merged request may have run before its signatures expired or the policy changed. */
-function withoutOutcome(row: RequestRow): CheckedRequest {
-  if (row.on === null || (row.state !== 'refused' && row.state !== 'expired')) return { ...row, outcome: UNKNOWN };
+function withoutOutcome(row: RequestRow, isHeadMerged: boolean): CheckedRequest {
+  // On the tracked branch itself, `on` is null. The detail names a requester's signature that no longer counts.
+  const mayHaveRun = row.on !== null || (isHeadMerged && row.reason === 'request-unsigned' && row.detail !== '');
+  if (!mayHaveRun || (row.state !== 'refused' && row.state !== 'expired')) return { ...row, outcome: UNKNOWN };
   const detail = `only the controller knows whether it ran; today it would be ${row.state}: ${row.reason}`;
   return { ...row, state: 'unknown', reason: 'outcome-unknown', detail, missing: 0, outcome: UNKNOWN };
 }
 
-function listDoubts(request: Request, { archives, stacks, omitted }: StatusDocument): readonly string[] {
+function listDoubts(request: Request, { archives, replicaOnly, stacks, omitted }: StatusDocument): readonly string[] {
   if (request.kind === 'Purge' || (request.kind !== 'Recover' && request.archive === undefined))
     return stacks.includes(request.stack) ? [] : [`stack ${request.stack} is neither declared nor deployed`];
   const archive = archives?.find(({ id }) => id === request.archive);
   if (!archive)
-    return archives && omitted.archives === 0
+    return archives && omitted.archives === 0 && !replicaOnly?.some((id) => id === request.archive)
       ? [`the controller lists no archive ${request.archive?.slice(0, 12)}`]
       : [];
   if (archive.kind === 'archive' && request.kind !== 'Recover' && archive.stack !== request.stack)

@@ -65,12 +65,13 @@ export function describePublishedRequest(
 ): PublishedFacts {
   const status = formatStatusReading(reading);
   if (reading.kind === 'unknown') return { facts: status, losses: [], warnings: [] };
-  const { requests, archives, omitted } = reading.document;
+  const { requests, archives, replicaOnly, omitted } = reading.document;
   const summary = requests.find((entry) => entry.id === id && entry.subject === subject);
   const archiveId = 'archive' in request ? request.archive : undefined;
   const listed = archives?.find((entry) => entry.id === archiveId);
   const archive = summary?.archive ?? (listed && listed.kind !== 'damaged' ? toArchiveFacts(listed) : null);
-  const isMissing = archiveId !== undefined && archive === null && archives !== null && omitted.archives === 0;
+  const isUnlisted = archiveId !== undefined && archive === null && !replicaOnly?.includes(archiveId);
+  const isMissing = isUnlisted && archives !== null && omitted.archives === 0;
   return {
     facts: [
       ...status,

@@ -1,6 +1,8 @@
 // Formats the summaries of requests that a clone reads from the status document.
+
 import { oneLine } from '../../core/escape-text.ts';
 import { formatDiscard, formatDiscarded, formatUtcMinute } from '../../core/request/discard.ts';
+import { formatItemName } from '../../core/request/item-name.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
 import { formatSize } from '../../core/size.ts';
 import { formatAge } from '../../core/status/format-condition.ts';
@@ -37,7 +39,7 @@ export function formatSummary(io: Painter, summary: RequestSummary, nowMs: numbe
     ['missing', missing > 0 ? `${missing}, of ${mayStillSign.join(', ')}` : ''],
     ...listDiscardRows(summary),
     ...summary.warnings.map((warning): Row => ['warning', warning]),
-    ...summary.items.map(({ item, state }): Row => ['item', `${item}: ${state}`]),
+    ...summary.items.map(({ item, state }): Row => ['item', `${formatItemName(item)}: ${state}`]),
     ...(summary.snapshot?.history ?? []).map(
       ({ atMs, state, reason }): Row => [`${new Date(atMs).toISOString()} `, `${state}${reason ? ` (${reason})` : ''}`],
     ),

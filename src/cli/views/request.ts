@@ -3,6 +3,7 @@
 import type { RequestView } from '../../app/requests/list.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatDiscard, formatDiscarded } from '../../core/request/discard.ts';
+import { formatItemName } from '../../core/request/item-name.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import { getRequestHelp, type IgnoredCode } from '../../core/trust/authorisation-codes.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
@@ -175,7 +176,8 @@ export function formatRequest(io: Painter, view: RequestView): string {
     );
   for (const { stack, uncovered } of view.partial ?? [])
     for (const omission of uncovered) lines.push(`  partial    not in the archive of ${stack}: ${oneLine(omission)}`);
-  for (const { item, state } of view.items) lines.push(`  item       ${oneLine(item)}: ${oneLine(state)}`);
+  for (const { item, state } of view.items)
+    lines.push(`  item       ${oneLine(formatItemName(item))}: ${oneLine(state)}`);
   for (const transition of snapshot?.history ?? [])
     lines.push(
       `  ${new Date(transition.atMs).toISOString()}  ${transition.state}${transition.reason ? ` (${transition.reason})` : ''}`,

@@ -1,7 +1,9 @@
 // Describes a request in a pull request comment. Values that change all the time, such as ages and the size of live
 // data, are rounded, because each change edits the comment.
+
 import { plural } from '../plural.ts';
 import { formatDiscard, formatDiscarded, formatUtcMinute } from '../request/discard.ts';
+import { formatItemName } from '../request/item-name.ts';
 import { WAITING_REASON } from '../request/lifecycle.ts';
 import type { RequestedArchive, RequestSummary } from '../request/summary.ts';
 import { formatSize } from '../size.ts';
@@ -58,7 +60,9 @@ export function formatRequest(view: RequestView): string {
     ...warnings.map((warning) => `**Warning:** ${text(warning)}`),
     table(['Request', code(id)], listRows(view)),
     formatLosses(summary),
-    hasEnded ? `**Results**\n\n${list(items.map((item) => `${code(item.item)} ${text(item.state)}`))}` : null,
+    hasEnded
+      ? `**Results**\n\n${list(items.map((item) => `${code(formatItemName(item.item))} ${text(item.state)}`))}`
+      : null,
     state === 'awaitingApprovals' ? formatCommands(summary) : null,
   ]);
 }

@@ -63,6 +63,8 @@ export interface StatusContent {
   readonly stacks: readonly string[];
   /** Newest first. Null if the archive store could not be listed, which `problems` explains. */
   readonly archives: readonly PublishedArchive[] | null;
+  /** The IDs of the archives that only a replica has. Null if they are unknown, or too many to list. */
+  readonly replicaOnly?: readonly string[] | null;
   /** Unfinished requests first, then newest first. */
   readonly requests: readonly RequestSummary[];
   /** Newest first. */

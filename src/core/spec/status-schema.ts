@@ -95,6 +95,7 @@ export const StatusDocumentSchema = Type.Object({
   commit: nullable(Text),
   stacks: Texts,
   archives: nullable(Type.Array(Archive)),
+  replicaOnly: Type.Optional(nullable(Texts)),
   requests: Type.Array(Request),
   receipts: Type.Array(Type.Object({ id: Text, claimedAtMs: Time })),
   omitted: Type.Object({ archives: Count, requests: Count, receipts: Count }),

@@ -88,8 +88,12 @@ export async function replicate(
     (await replica.store.list()).flatMap((entry) => (entry.kind === 'damaged' ? [] : [entry.id])),
   );
   await replica.encryption?.shareKeys();
-  // Delete the records of archives that either store no longer has.
   const primaryIds = new Set(listed.map((entry) => entry.id));
+  state.archive.replicaOnlyIds.put(
+    replica.name,
+    [...replicaIds].filter((id) => !primaryIds.has(id)),
+  );
+  // Delete the records of archives that either store no longer has.
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
   const wanted = options.ids ?? listed.filter(shouldReplicate).map((entry) => entry.id);

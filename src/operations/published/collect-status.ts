@@ -6,6 +6,7 @@ import { redactJson } from '../../core/redact-json.ts';
 import { isReachable, isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
+import { listReplicaStatuses } from '../archive/replicate.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isTemporaryStack } from '../reconcile/request-stacks.ts';
@@ -18,6 +19,7 @@ const MAX_REQUESTS = 200;
 const MAX_UNSIGNED_REQUESTS = 20;
 /** Only this many partial archives name their omissions, because each needs its manifest read. */
 const MAX_EXPLAINED_ARCHIVES = 50;
+const MAX_REPLICA_ONLY = 2_000;
 
 type Attempt = <T>(subject: string, read: () => Promise<T>) => Promise<T | null>;
 
@@ -64,7 +66,20 @@ export async function collectStatus(
     ...requests.flatMap(({ subject, archive }) => [subject, archive?.id]),
   ]);
   const redact = (text: string): string => (names.has(text) || digests.has(text) ? text : deps.redact(text));
-  return { identity: getStatusIdentity(deps), commit, ...redactJson(content, redact) };
+  const replicaOnly = listReplicaOnly(deps, archives);
+  return { identity: getStatusIdentity(deps), commit, ...redactJson(content, redact), replicaOnly };
+}
+
+/** Uses what the last replication saw, because listing a remote store for every document would be too slow. */
+function listReplicaOnly(deps: Dependencies, archives: readonly PublishedArchive[] | null): readonly string[] | null {
+  const ids = new Set<string>();
+  for (const { name, has } of listReplicaStatuses(deps)) {
+    const stored = deps.state.archive.replicaOnlyIds.get(name);
+    if (stored === null) return null;
+    for (const id of [...stored, ...has]) ids.add(id);
+  }
+  for (const { id } of archives ?? []) ids.delete(id);
+  return ids.size > MAX_REPLICA_ONLY ? null : [...ids].sort();
 }
 
 async function listArchives(deps: Dependencies): Promise<readonly PublishedArchive[]> {

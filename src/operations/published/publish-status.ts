@@ -112,7 +112,7 @@ async function digestInputs(deps: Dependencies, commit: string): Promise<string>
       getStatusIdentity(deps),
       [...deps.store.allConditions().keys()],
       [backupDurationMs, verifiedAtMs, drilledAtMs, damagedAtMs].map((records) => [...records.entries()]),
-      listReplicaStatuses(deps).map(({ has }) => [...has]),
+      listReplicaStatuses(deps).map(({ name, has }) => [[...has], deps.state.archive.replicaOnlyIds.get(name)]),
       // The detail of a request that waits for free space changes on every poll.
       ledger?.snapshots().map(({ id, state, reason, detail, waitCode }) => [id, state, reason, waitCode ?? detail]),
       ledger ? await deps.source.tags().catch(() => null) : null,

@@ -30,6 +30,8 @@ export function defineArchiveScope(store: StateStore) {
 
     /** When replication last succeeded, by replica name. */
     replicatedAtMs: new Repository<number>(store, 'replica-last/'),
+    /** The archives that only the replica had at the last replication, by replica name. */
+    replicaOnlyIds: new Repository<readonly string[]>(store, 'replica-only/'),
     /** By replica name. */
     replicaFailures: new Repository<FailingReplica>(store, 'replica-failing/'),
     /** When the replica was found to have the archive. The ID is `REPLICA/ARCHIVE`. */

@@ -47,15 +47,16 @@ describe.each([
 
   it('is detected from a remote without a token being sent', async () => {
     const before = double.server.requests.length;
-    const connection = await connect(double, { [variable]: 'token-of-bot' }, 'token-of-reader');
+    const connection = await connect(double, { WINDLASS_FORGE_TOKEN: 'token-of-bot' }, 'token-of-reader');
     expect(connection).toMatchObject({ kind: double.kind, webUrl: `${double.url}/${double.repository}` });
     expect(double.server.requests.slice(before).filter(({ headers }) => headers.authorization)).toEqual([]);
     expect(await connection?.forge?.checkAccess()).toMatchObject({ user: 'bot' });
   });
 
-  it('gets no token that is set for another host', async () => {
+  it('gets a token only if it is set for this host and protocol', async () => {
     const env = (host: string) => ({ [variable]: 'token-of-bot', GH_HOST: host, GITLAB_HOST: host });
-    expect((await connect(double, env('other.example.test')))?.forge).toBeNull();
+    for (const host of ['', 'other.example.test', new URL(double.url).host])
+      expect((await connect(double, env(host)))?.forge).toBeNull();
     expect((await connect(double, env(double.url)))?.forge).toMatchObject({ kind: double.kind });
   });
 

@@ -67,4 +67,14 @@ describe('the archive of a new request', () => {
     expect(findArchive({ ...inventory, isComplete: false }, toId('9'), shop, false)).toBeNull();
     expect(findArchive(null, toId('9'), shop, false)).toBeNull();
   });
+
+  it('may be a full ID that only a replica has, or that a new controller has yet to import for a recovery', () => {
+    const find = (changes: Partial<ControllerInventory>, acceptsGroup = false) =>
+      findArchive({ ...inventory, ...changes }, toId('9'), { ...shop, acceptsGroup }, false);
+    expect([find({ replicaOnly: [toId('9')] }), find({ replicaOnly: null })]).toEqual([null, null]);
+    expect(() => find({ replicaOnly: [toId('8')] })).toThrow(UsageError);
+    expect(find({ archives: [] }, true)).toBeNull();
+    expect(() => find({ archives: [] })).toThrow(UsageError);
+    expect(() => find({}, true)).toThrow(UsageError);
+  });
 });

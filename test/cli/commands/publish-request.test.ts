@@ -127,6 +127,18 @@ describe('request --pr', () => {
 });
 
 describe('request --push', () => {
+  it('takes neither a copy nor a deleted stack for a misspelling of a similar name', async () => {
+    const purge = async (stack: string) =>
+      (await people.runAs('anna', 'request', 'purge', stack, '--volumes', 'all', '--push')).code;
+    expect(await purge('shop2')).toBe(3);
+    expect((await people.runAs('anna', 'request', 'clone', 'shop', '--target', 'shop2', '--push')).code).toBe(0);
+    people.commitFile('other.yaml', 'name: shop3\n');
+    people.git('rm', '-q', 'other.yaml');
+    people.git('commit', '-qm', 'Remove');
+    people.git('push', '-q', 'origin', 'main');
+    expect([await purge('shop2'), await purge('shop3')]).toEqual([0, 0]);
+  });
+
   it('resumes the same request after a failed push, although main has moved', async () => {
     refusePushes();
     const failed = await people.runAs('anna', ...PURGE, '--push');
@@ -200,6 +212,23 @@ describe('approve and reject with --push', () => {
     const { code, json } = await people.runAs('bert', 'reject', 'one', '--push');
     expect([code, json['state'], json['tag']]).toEqual([0, 'rejected', failed.json['tag']]);
     expect(listTags(origin)).toContain(json['tag']);
+  });
+
+  it('says that a rejection without --push is not published', async () => {
+    await people.runAs('anna', ...PURGE, '--id', 'one', '--push');
+    const { code, json, err } = await people.runAs('bert', 'reject', 'one');
+    expect([code, json['published'], listTags(origin).length]).toEqual([0, false, 1]);
+    expect(err).toMatch(/not published.*can still run/s);
+  });
+
+  it('withdraws an approval, and then the request', async () => {
+    await request('closed');
+    const [anna, bert] = [cloneFor('anna'), cloneFor('bert')];
+    expect((await bert.windlass('approve', 'one', '--push')).json['missing']).toBe(1);
+    expect((await bert.windlass('withdraw', 'one', '--push')).json).toMatchObject({ published: true, missing: 2 });
+    const { code, json } = await anna.windlass('withdraw', 'one', '--push');
+    expect([code, json['state'], json['published']]).toEqual([0, 'withdrawn', true]);
+    expect([(await bert.windlass('approve', 'one', '--push')).code, listTags(origin).length]).toEqual([5, 4]);
   });
 
   it('signs one of two files with the same ID only if it is named or chosen', async () => {

@@ -17,7 +17,9 @@ import {
   replicate,
   replicateAndRecord,
 } from '../../../src/operations/archive/replicate.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
+import { collectStatus } from '../../../src/operations/published/collect-status.ts';
 import type { ArchiveStore } from '../../../src/ports/archive-store.ts';
 import { ACCESS_KEY, S3Double, SECRET_KEY } from '../../adapters/archive/s3/s3-double.ts';
 import { catchFault, chunksOf, createS3Config } from '../../adapters/archive/store-fixture.ts';
@@ -100,6 +102,19 @@ describe('replication', () => {
     expect(await replicate(deps, offsite(), { signal })).toMatchObject({ archives: [], blobs: 0 });
     expect(puts(), 'the second run writes nothing').toBe(before);
     expect(listReplicaStatuses(deps)).toMatchObject([{ name: 'offsite', has: new Set(ids) }]);
+  });
+
+  it('tells the status document which archives only the replica has', async () => {
+    const commit = sim.source.push({ 'README.md': '' });
+    const readReplicaOnly = async () => (await collectStatus(new OperationContext(deps), commit, signal)).replicaOnly;
+    const id = await archive();
+    expect(await readReplicaOnly()).toBeNull();
+    await replicate(deps, offsite(), { signal });
+    expect(await readReplicaOnly()).toEqual([]);
+    deps = createDeps(new DirStore({ directory: join(folder, 'empty') }));
+    expect(await readReplicaOnly()).toEqual([id]);
+    await replicate(deps, offsite(), { signal });
+    expect(await readReplicaOnly()).toEqual([id]);
   });
 
   it('copies groups and their members but skips safety archives', async () => {

@@ -18,6 +18,7 @@ import type { PublishedArchive } from '../../../core/published/document.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { chooseFromList } from '../../choose.ts';
 import type { CommandContext } from '../../command.ts';
+import { namesStateDirectory } from '../../published.ts';
 import { formatStatusReading } from '../../views/published-status.ts';
 import { formatArchiveChoice, formatArchiveFacts, toArchiveFacts } from '../../views/request-facts.ts';
 import type { RequestDocument } from './build-document.ts';
@@ -45,7 +46,7 @@ export async function pinArchive(
   const need: ArchiveNeed = { stacks: stacks as readonly string[], acceptsGroup: kind === 'Recover' };
   const isFullId = typeof given === 'string' && given.length === 64;
   const allowsUnknown = context.flags['allow-unknown'] === true;
-  const check = { stacks: need.stacks, mayBeGone: kind === 'Purge', allowsUnknown };
+  const check = { stacks: need.stacks, declared, mayBeGone: kind === 'Purge', allowsUnknown };
   const warnings = [...(await checkStacks(service.clone, commit, inventory, check))];
   if (given === undefined && kind !== 'Restore' && kind !== 'Recover') return { document, facts: [], warnings };
   if (given === 'latest' && document['node'] !== undefined && need.stacks.length > 1) {
@@ -115,9 +116,9 @@ async function readInventory(
   if (reading.kind === 'unknown' && local !== null) return local;
   context.io.log(formatStatusReading(reading).join('\n'));
   if (reading.kind === 'unknown') return null;
-  const { stacks, archives, omitted } = reading.document;
+  const { stacks, archives, replicaOnly, omitted } = reading.document;
   const isComplete = !reading.isStale && archives !== null && omitted.archives === 0;
-  return { origin: 'the status document', stacks, archives, isComplete };
+  return { origin: 'the status document', stacks, archives, replicaOnly, isComplete };
 }
 
 async function readLocalInventory(
@@ -138,7 +139,9 @@ async function readLocalInventory(
     const revision = stacks.find((stack) => stack.revision !== null)?.revision;
     const isOfFleet = revision ? (await clone.object(revision)) !== null : false;
     if (!isOfFleet && archives.length === 0) return null;
-    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, isComplete: isOfFleet };
+    // A trial on a laptop deploys the same commits, but it has no trust anchor.
+    const isComplete = isOfFleet && (namesStateDirectory(context) || (await app.system.inspectHost()).fleet !== null);
+    return { origin: 'the state directory', stacks: stacks.map(({ name }) => name), archives, isComplete };
   } catch (error) {
     // Signing needs no controller, so an unusable state directory must not prevent it.
     if (!(error instanceof Fault || error instanceof UsageError)) throw error;
