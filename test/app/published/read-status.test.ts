@@ -3,7 +3,7 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { openSigningKey } from '../../../src/adapters/archive/signing.ts';
 import { openClone } from '../../../src/adapters/git/clone/clone.ts';
 import { createStatusWriter, type StatusWriterOptions } from '../../../src/adapters/git/status/status-writer.ts';
@@ -17,6 +17,7 @@ import {
   type StatusDocument,
   type StatusIdentity,
 } from '../../../src/core/published/document.ts';
+import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { catchFault, serve } from '../../adapters/git/fixture.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SigningFixture } from '../../cli/signing-fixture.ts';
@@ -190,6 +191,21 @@ describe('commands in a clone', () => {
     expect(JSON.parse((await command('backups', 'list', 'shop@cellar')).out)).toEqual([]);
   });
 
+  it('list the published archives on a machine that has state from a trial', async () => {
+    const trial = new SimEnvironment();
+    onTestFinished(() => trial.dispose());
+    trial.deps.state.source.lastSpec.put(trial.deps.source.spec);
+    const directory = join(trial.deps.settings.stateDir, 'archives');
+    const archives = { directory, store: { list: async () => [] } } as unknown as Dependencies['archives'];
+    const list = () =>
+      windlass({ deps: { ...trial.deps, archives }, run: (work) => work }, ['backups', 'list', '-o', 'json'], {
+        clone: open,
+      });
+    expect(await list()).toMatchObject({ code: 0, err: expect.stringContaining('--published') });
+    await controller.publish(ref, encode({ replicaOnly: null }), signal);
+    expect(JSON.parse((await list()).out)).toEqual([archive]);
+  });
+
   it('list the published archives, requests and receipts', async () => {
     const pending = JSON.parse((await command('requests', 'old')).out);
     const receipt = { id: 'old', claimedAtMs: NOW, outcome: 'succeeded' };
@@ -216,6 +232,15 @@ describe('the requests of `check`', () => {
   it('are unknown instead of refused once they are merged', async () => {
     const { requests } = await addOutcomes(await open(), [row, { ...row, on: 'origin/main' }], NOW);
     expect(requests.map(({ state }) => state)).toEqual(['refused', 'unknown']);
+  });
+
+  it('are unknown on main itself if they were once signed, but refused on an unmerged commit', async () => {
+    const readState = async () =>
+      (await addOutcomes(await open(), [{ ...row, detail: 'other-policy' }], NOW)).requests[0]?.state;
+    people.git('fetch', '-q', 'origin');
+    expect(await readState()).toBe('unknown');
+    people.commitFile('unmerged.txt', '');
+    expect(await readState()).toBe('refused');
   });
 
   it('get a warning for an archive that the controller lacks, unless its list is cut short', async () => {

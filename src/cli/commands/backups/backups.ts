@@ -62,10 +62,10 @@ export const list: Command = {
   async run(context) {
     const { io, json, args } = context;
     const [stack] = args;
-    const { archives, replicas, nowMs, emptyMessage } = await findArchives(context, stack);
+    const { archives, replicas, nowMs, emptyMessage, isUnknown } = await findArchives(context, stack);
+    if (archives.length === 0 && (!json || isUnknown)) io.log(emptyMessage);
     if (json) io.json(archives);
-    else if (archives.length === 0) io.log(emptyMessage);
-    else
+    else if (archives.length > 0)
       io.print(
         formatTable(
           [
@@ -118,14 +118,20 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
       (entry) =>
         stack === undefined || entry.kind === 'damaged' || (entry.kind === 'archive' && selected.includes(entry.stack)),
     );
-    return { archives, replicas: [], nowMs: Date.now(), emptyMessage: 'the status document lists no archives' };
+    const emptyMessage = 'the status document lists no archives';
+    return { archives, replicas: [], nowMs: Date.now(), emptyMessage, isUnknown: false };
   }
   const app = await openApp('state');
+  const { isUsed, hasExternalArchives } = await app.system.inspectHost();
+  const isUnknown = published !== null || (store === undefined && !isUsed && !hasExternalArchives);
   return {
+    isUnknown,
     archives: await app.backups.list({ store, stack }),
     replicas: store === undefined ? await app.backups.replicas() : [],
     nowMs: app.system.nowMs(),
-    emptyMessage: published ? 'no controller has used this state directory' : 'no archives found',
+    emptyMessage: isUnknown
+      ? "no archives found in this machine's state directory; for a controller elsewhere, run this in a clone with --published"
+      : 'no archives found',
   };
 }
 
