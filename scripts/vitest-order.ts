@@ -6,7 +6,9 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 /** Approximate durations in a full run, for the files that take 20 seconds or more. */
 const SECONDS: Readonly<Record<string, number>> = {
   'integration/install': 250,
+  'integration/pull-request-restore': 240,
   'integration/nodes-move': 200,
+  'integration/nodes-data': 150,
   'integration/nodes': 150,
   'integration/gitea-recovery': 150,
   'e2e/round-trip': 131,
@@ -30,7 +32,11 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/trust': 56,
   'integration/job-runner': 55,
   'e2e/compose-fleet': 47,
+  'integration/nodes-files': 55,
+  'integration/forge-gitea': 50,
+  'integration/policy-pull-request': 45,
   'integration/kill': 42,
+  'integration/nodes-shutdown': 40,
   'integration/restic': 33,
   'integration/images': 28,
   'e2e/secrets': 21,
