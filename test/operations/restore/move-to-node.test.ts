@@ -10,6 +10,7 @@ import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.t
 import {
   findReplacement,
   listReplacements,
+  stopReachableCopies,
   stopReplacedCopies,
 } from '../../../src/operations/restore/replaced-copies.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
@@ -37,6 +38,8 @@ const declare = (node: string, compose = COMPOSE) => ({
 const NODES = ['a', 'b'] as const;
 /** `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
 const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 23;
+/** `WINDLASS_TEST_CRASH_OFFSET`, from 0 to 22, selects another sample of the points. */
+const OFFSET = Number(process.env['WINDLASS_TEST_CRASH_OFFSET'] ?? 0);
 
 const fleets: Fleet[] = [];
 afterEach(() => {
@@ -132,10 +135,13 @@ async function listInterruptionPoints(prepare: (fleet: Fleet) => void): Promise<
   prepare(fleet);
   const counting = new CrashingProcess();
   await fleet.run(await fleet.plan(), counting).catch(() => {});
-  return STRIDE === 1
-    ? counting.callLog.map((_, index) => index + 1)
-    : crashPoints(counting.callLog).filter((_, index) => index % STRIDE === 0);
+  return samplePoints(counting);
 }
+
+const samplePoints = ({ callLog }: CrashingProcess): readonly number[] =>
+  STRIDE === 1
+    ? callLog.map((_, index) => index + 1)
+    : crashPoints(callLog).filter((_, index) => index % STRIDE === OFFSET);
 
 const breakTarget = (fleet: Fleet): void => fleet.engine('b').setBehaviour('shop/db', { kind: 'unhealthy' });
 
@@ -381,6 +387,26 @@ describe('a recovery onto another node', () => {
     await fleet.run(await fleet.plan({ kind: 'Recover', stacks, archive, moreArchives, node: 'local' }));
     expect([fleet.readRows('local'), world.readMount('wiki-db-1', '/data')]).toEqual([['a0'], 'pages']);
     expect(Object.fromEntries(listReplacements(world.ctx.deps))).toEqual({ 'shop@a': 'shop', 'wiki@a': 'wiki' });
+  });
+
+  it('survives a kill at any point, after which the old node returns', { timeout: 600_000 }, async () => {
+    const counting = new CrashingProcess();
+    const first = await loseNode();
+    await first.fleet.run(first.work, counting);
+    for (const call of samplePoints(counting)) {
+      const { fleet, work } = await loseNode();
+      const crashing = new CrashingProcess(call, call % 2 === 0 ? 'before' : 'after');
+      await fleet.run(work, crashing).catch(() => {});
+      fleet.engine('a').setReachable(true);
+      await fleet.run(work);
+      // The controller does this with each observation of the node.
+      await fleet.world.sim.run(stopReachableCopies(fleet.world.ctx, never));
+      fleet.reboot('a');
+      expect(
+        [fleet.listRunning(), fleet.readRows('b')[0], findReplacement(fleet.world.ctx.deps, 'shop@a')],
+        `kill at ${call} ${crashing.callLog.at(-1)}`,
+      ).toEqual([['b'], 'a0', 'shop@b']);
+    }
   });
 
   it('leaves the old copy in charge if the recovery fails', async () => {
