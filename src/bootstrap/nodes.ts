@@ -38,6 +38,7 @@ export function openNodes(
       isConfigured,
       isUnencrypted: route.address.startsWith('tcp://') && route.host.certificates === null,
       identify: () => connection.identify(),
+      wasDownWithin: (ms) => connection.wasDownWithin(ms),
       listProjects: () => connection.listProjects(),
     });
     closers.push(() => node.close().finally(() => connection.close()));

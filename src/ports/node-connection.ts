@@ -17,6 +17,8 @@ export interface NodeConnection {
   readonly isUnencrypted: boolean;
   /** Identifies the engine without comparing it with the recorded one. Throws ENGINE_UNREACHABLE or ENGINE_TIMEOUT. */
   identify(): Promise<EngineIdentity>;
+  /** Whether the engine is known to be unreachable, or was so in the last `ms`. It makes no call. */
+  wasDownWithin(ms: number): boolean;
   /** Lists the Compose projects that have a container, volume or network on the engine. */
   listProjects(): Promise<ReadonlySet<string>>;
 }

@@ -1,11 +1,14 @@
 // Tells whether a node answers, so that work on it can wait instead of failing.
 import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../context.ts';
 
 const PROBE_TIMEOUT_MS = 15_000;
 /** How long a caller waits for a node whose last probe failed. That probe continues, and the next caller gets its result. */
 const RECHECK_WAIT_MS = 500;
+/** A short outage can be over before the work that it broke has cleaned up and reported its failure. */
+const RECENT_OUTAGE_MS = 30_000;
 
 const lastOutages = new WeakMap<OperationContext, Fault>();
 
@@ -54,5 +57,15 @@ export async function findInterruption(
 ): Promise<Fault | null> {
   if (signal.aborted || INTERRUPTIONS.has(fault.code)) return fault;
   if (fault.code === 'ENGINE_TIMEOUT') return new Fault('ENGINE_UNREACHABLE', fault.message, { cause: fault });
-  return findNodeOutage(ctx, stacks);
+  const outage = await findNodeOutage(ctx, stacks);
+  if (outage) return outage;
+  const node = stacks
+    .map(getNodeName)
+    .find((name) => ctx.deps.nodeConnections?.get(name)?.wasDownWithin(RECENT_OUTAGE_MS));
+  return node === undefined
+    ? null
+    : new Fault('ENGINE_UNREACHABLE', `node ${node} was briefly unreachable: ${fault.message}`, {
+        data: { node },
+        cause: fault,
+      });
 }

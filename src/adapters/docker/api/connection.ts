@@ -67,6 +67,7 @@ export class EngineConnection implements EngineGate {
   #session: Session | null = null;
   #attempt: Promise<Session> | null = null;
   #outage: Outage | null = null;
+  #lastDownAtMs = Number.NEGATIVE_INFINITY;
   #heartbeat: Promise<void> | null = null;
 
   /** `verify` throws to refuse an engine. It is asked again on each call until it passes. */
@@ -102,6 +103,10 @@ export class EngineConnection implements EngineGate {
 
   async identify(): Promise<EngineIdentity> {
     return (await this.#getSession()).identity;
+  }
+
+  wasDownWithin(ms: number): boolean {
+    return this.#outage !== null || performance.now() - this.#lastDownAtMs < ms;
   }
 
   async listProjects(): Promise<ReadonlySet<string>> {
@@ -146,6 +151,7 @@ export class EngineConnection implements EngineGate {
       const session = await this.#probe(client);
       this.#session?.client.close();
       this.#session = session;
+      if (this.#outage) this.#lastDownAtMs = performance.now();
       this.#outage = null;
       // ssh has its own keep-alives.
       if (this.#isRemote() && !this.#route.tunnel) this.#heartbeat ??= this.#watchLink();
