@@ -72,10 +72,12 @@ describe('an engine connection', () => {
   it('reconnects to a node that was silent', async () => {
     const engine = await startFakeEngine();
     engine.isSilent = true;
-    const { call } = connectNode({ host: engine.host }, { limits: { remoteProbeMs: 500 } });
+    const { call, connection } = connectNode({ host: engine.host }, { limits: { remoteProbeMs: 500 } });
+    expect(connection.wasDownWithin(600_000)).toBe(false);
     await expect(call()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
     engine.isSilent = false;
     await expect.poll(async () => (await call()).status, { timeout: 10_000 }).toBe(200);
+    expect([connection.wasDownWithin(600_000), connection.wasDownWithin(0)]).toEqual([true, false]);
   });
 
   it.each([
