@@ -394,7 +394,7 @@ describe('validate', () => {
       "error[SPEC_INVALID]: unknown key \`drfit\`
         at       stacks/blog/stack.yaml:3:1
         stack    blog
-        detail   expected one of apiVersion, kind, name, description, app, version, group, files, profiles, envFiles, dependsOn, vars, integrate, ports, replicas, node, runtime, drift, healStoppedAfter, prune, adopt, onFailure, oneShotAttempts, imageUpdates, timeout, windows, suspend, backup, hooks
+        detail   expected one of apiVersion, kind, name, description, app, version, group, files, profiles, envFiles, dependsOn, vars, integrate, ports, replicas, node, nodes, runtime, drift, healStoppedAfter, prune, adopt, onFailure, oneShotAttempts, imageUpdates, timeout, windows, suspend, backup, hooks
         help     did you mean \`drift\`?
 
       error[SPEC_INVALID]: wrong type for \`prune\`
@@ -501,7 +501,7 @@ shop  True   Succeeded  ${revision}   True     False    0s   up to date with rev
     } as const;
     const text = formatStatuses(
       { ...PLAIN, width: 60 },
-      [{ name, conditions: [ready], revision: null, holds: [] }],
+      [{ name, node: 'local', project: name, conditions: [ready], revision: null, holds: [] }],
       5_000,
     );
     expect(text.split('\n')).toHaveLength(2);
