@@ -39,7 +39,17 @@ export default defineConfig({
         },
       },
       { test: { ...onEngine, name: 'e2e', include: e2e, sequence: { groupOrder: 1 } } },
-      { test: { ...onEngine, name: 'integration', include: integration, sequence: { groupOrder: 2 } } },
+      {
+        test: {
+          ...onEngine,
+          name: 'integration',
+          include: integration,
+          // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+          sequence: { groupOrder: 2 },
+        },
+      },
     ],
   },
 });

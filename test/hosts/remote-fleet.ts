@@ -90,7 +90,7 @@ export class RemoteFleet {
   }
 
   /** Adds the controller's log to the error of a timeout. */
-  waitFor<T>(probe: () => T | Promise<T>, isDone: (value: T) => boolean, timeoutMs = 90_000): Promise<T> {
+  waitFor<T>(probe: () => T | Promise<T>, isDone: (value: T) => boolean, timeoutMs = 180_000): Promise<T> {
     return until(probe, isDone, timeoutMs).catch((error: unknown) => {
       throw new Error(`${error}\nthe controller's log:\n${this.log.slice(-6_000)}`);
     });

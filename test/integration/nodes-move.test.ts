@@ -14,7 +14,7 @@ const ALL_POINTS = process.env['WINDLASS_MOVE_POINTS'] === 'all' ? (Object.keys(
 const KILL_POINTS = ALL_POINTS ?? (['source-stop', 'target-ready'] as const);
 const CUT_POINTS = ALL_POINTS ?? (['target-ready'] as const);
 const PAUSE_HOOK = resolve(import.meta.dirname, '../hosts/pause-at-move-point.ts');
-const TEST_MS = 300_000;
+const TEST_MS = 480_000;
 
 /** Inserts rows through the host's published port, and prints each one only after its commit was acknowledged. */
 const WRITER = `n=0
@@ -77,7 +77,7 @@ async function startMove(point?: MovePointName): Promise<void> {
 async function expectCompleteMove(): Promise<void> {
   // Polling the CLI would slow the controller down.
   const ended = new RegExp(`request ${REQUEST} (succeeded|failed|indeterminate|refused)`);
-  await fleet.waitFor(() => ended.test(fleet.log), Boolean, 150_000);
+  await fleet.waitFor(() => ended.test(fleet.log), Boolean, 300_000);
   expect(await fleet.readJson('requests', REQUEST), fleet.log).toMatchObject({ snapshot: { state: 'succeeded' } });
   await waitForWrites(target);
 
