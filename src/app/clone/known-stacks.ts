@@ -10,6 +10,8 @@ import { type ControllerInventory, listKnownStacks } from './known-archives.ts';
 
 /** The files that can make a folder a stack, or give it another name. */
 const STACK_FILE = /^(?!requests\/|trust\/)(?:(?:.*\/)?([^/]+)\/)?[^/]+\.ya?ml$/;
+/** A file such as `stacks/shop.yaml` is a whole stack, named after the file. */
+const SINGLE_FILE_STACK = /(?:^|\/)(?!(?:docker-compose|compose|stack|fleet)\.)([a-z0-9_-]+)\.ya?ml$/;
 const MAX_FILES_READ = 10;
 const MAX_REQUESTS_READ = 200;
 
@@ -44,16 +46,20 @@ export async function checkStacks(
   const paths = [...new Set(history.map(({ path }) => path))].filter((path) => STACK_FILE.test(path));
   const getFolder = (path: string): string | undefined => STACK_FILE.exec(path)?.[1];
   const folders = [...new Set(paths.flatMap((path) => getFolder(path) ?? []))];
-  for (const stack of unlisted.filter((name) => !folders.includes(name))) {
-    const closest = findClosestMatch(stack, [...listed, ...folders]);
-    const nearby = paths.filter((path) => [undefined, closest].includes(getFolder(path)));
+  const getFileStack = (path: string): string | undefined => SINGLE_FILE_STACK.exec(path)?.[1];
+  const inGit = [...new Set([...folders, ...paths.flatMap((path) => getFileStack(path) ?? [])])];
+  for (const stack of unlisted.filter((name) => !inGit.includes(name))) {
+    const closest = findClosestMatch(stack, [...listed, ...inGit]);
+    const nearby = paths.filter(
+      (path) => [undefined, closest].includes(getFolder(path)) || getFileStack(path) === closest,
+    );
     if ((await isNamedIn(clone, history, nearby, stack)) || (await isRequestTarget(clone, history, stack))) continue;
     const problem = `stack ${stack} not found in git${inventory === null ? '' : ` or in ${inventory.origin}`}`;
     if (!allowsUnknown && (closest !== null || (inventory?.isComplete && !mayBeGone)))
       throw new UsageError(
         [
           `${problem}${closest === null ? '' : `; did you mean ${closest}?`}`,
-          `  known    ${formatNameList(listed.length > 0 ? listed : folders) || 'no stacks'}`,
+          `  known    ${formatNameList(listed.length > 0 ? listed : inGit) || 'no stacks'}`,
           '  help     if the name is right, pass --allow-unknown',
         ].join('\n'),
       );
