@@ -1,6 +1,8 @@
 // The desired state of a stack at one revision, resolved by Compose and hashed. It contains no secrets, so it can be
 // stored. The full Compose `Model` may contain secrets and is kept only in memory.
+
 import type { MountSource } from '../render/mounts/mount-sources.ts';
+import type { DesiredSwarm, SwarmModel } from '../swarm/desired.ts';
 
 /** A service's container, reduced to the values that are recorded after `up`. */
 export interface CreatedContainer {
@@ -173,6 +175,8 @@ export interface Desired {
   readonly networks: readonly DesiredNetwork[];
   readonly volumes: readonly DesiredVolume[];
   readonly owners: readonly VolumeOwner[];
+  /** Present if the stack runs on Swarm. */
+  readonly swarm?: DesiredSwarm;
   /** Absent if the stack mounts no SOPS files. */
   readonly decrypted?: readonly DecryptedFile[];
   /** What replaces the `volumes` of jobs that mount SOPS files, by `jobVolumesKey`. */
@@ -202,6 +206,8 @@ export const formatUnset = ({ unset }: Pick<Desired, 'unset'>): string | null =>
 /** The resolved project as JSON text for `docker compose -f -`. May hold secrets: memory only, never stored or logged. */
 export interface Model {
   readonly text: string;
+  /** Present if the stack runs on Swarm. */
+  readonly swarm?: SwarmModel;
   /** The variables that `configs` and `secrets` take their content from. Compose's output omits their values. */
   readonly environment?: Readonly<Record<string, string>>;
   /** By name, the hashes of networks that are current although this Compose version would recreate them. */

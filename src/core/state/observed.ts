@@ -1,4 +1,5 @@
 // The state that the engine reports for all projects, reduced to the fields that reconciliation needs.
+import type { ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
 
 export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | 'removing' | 'exited' | 'dead';
@@ -97,6 +98,8 @@ export interface Observed {
   readonly networks: readonly ObservedNetwork[];
   readonly volumes: readonly ObservedVolume[];
   readonly images: readonly ObservedImage[];
+  /** The cluster that the engine manages. It is read only on a node that has a Swarm stack. */
+  readonly swarm?: ObservedSwarm;
 }
 
 /** An engine event. It tells a watcher to observe `project` again, or all projects if `project` is empty. */

@@ -1,0 +1,35 @@
+// The desired state of a Swarm stack, in a form that can be stored and in the form that is sent to the cluster.
+import type { NamedSpec, ServiceSpec } from './objects.ts';
+
+export type SwarmFileKind = 'config' | 'secret';
+
+export interface DesiredSwarmService {
+  /** The service's name in the Compose file. */
+  readonly key: string;
+  /** The spec with a salted digest in place of each value that may be a secret. */
+  readonly spec: ServiceSpec;
+}
+
+export interface DesiredSwarmFile {
+  readonly kind: SwarmFileKind;
+  /** The name in the Compose file. */
+  readonly key: string;
+  /** Without content. Unless the file is external, its name changes with its content. */
+  readonly spec: NamedSpec;
+  readonly isExternal: boolean;
+}
+
+/** It contains no secrets, so it can be stored. */
+export interface DesiredSwarm {
+  readonly services: readonly DesiredSwarmService[];
+  readonly networks: readonly { readonly spec: NamedSpec; readonly isExternal: boolean }[];
+  readonly files: readonly DesiredSwarmFile[];
+}
+
+/** It may contain secrets, so it is kept only in memory. */
+export interface SwarmModel {
+  /** By the service's name in the Compose file. */
+  readonly services: ReadonlyMap<string, ServiceSpec>;
+  /** The content of the configs and secrets, by their name in the cluster. */
+  readonly contents: ReadonlyMap<string, Uint8Array>;
+}

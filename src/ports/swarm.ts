@@ -1,0 +1,26 @@
+// The Swarm that a node manages. Failures are Faults, and a removal succeeds if the object is already gone.
+import type { SwarmFileKind } from '../core/swarm/desired.ts';
+import type { NamedSpec, ObservedSwarm, ServiceSpec, SwarmService } from '../core/swarm/objects.ts';
+import type { LogLine, LogOptions } from './container-engine.ts';
+
+export interface Swarm {
+  /** Throws instead of returning a partial result, also if the engine is no manager or the cluster has no quorum. */
+  observe(signal?: AbortSignal): Promise<ObservedSwarm>;
+  /** Passes on the registry credentials of the image. Returns the ID. */
+  createService(spec: ServiceSpec, signal: AbortSignal): Promise<string>;
+  /** Passes on the registry credentials of the image. Returns false if the service has changed since it was observed. */
+  updateService(
+    service: Pick<SwarmService, 'ID' | 'Version'>,
+    spec: ServiceSpec,
+    signal: AbortSignal,
+  ): Promise<boolean>;
+  removeService(id: string, signal: AbortSignal): Promise<void>;
+  createNetwork(spec: NamedSpec, signal: AbortSignal): Promise<string>;
+  /** Returns false if it is still in use. */
+  removeNetwork(id: string, signal: AbortSignal): Promise<boolean>;
+  createFile(kind: SwarmFileKind, spec: NamedSpec, content: Uint8Array, signal: AbortSignal): Promise<string>;
+  /** Returns false if it is still in use. */
+  removeFile(kind: SwarmFileKind, id: string, signal: AbortSignal): Promise<boolean>;
+  /** Reads a task's output through the manager, whichever node runs it. */
+  taskLogs(id: string, options: LogOptions): AsyncIterable<LogLine>;
+}
