@@ -15,8 +15,8 @@ export async function run(program: string, ...args: readonly string[]): Promise<
   return (await promisify(execFile)(program, args, options)).stdout;
 }
 
-export async function waitUntil(subject: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  for (const untilMs = Date.now() + WAIT_MS; !(await isDone()); await sleep(25))
+export async function waitUntil(subject: string, isDone: () => boolean | Promise<boolean>, pollMs = 25): Promise<void> {
+  for (const untilMs = Date.now() + WAIT_MS; !(await isDone()); await sleep(pollMs))
     if (Date.now() > untilMs) throw new Error(`timed out waiting for ${subject}`);
 }
 
