@@ -82,10 +82,14 @@ function openSwarm<Name extends string>(set: HostSet<Name>): TestSwarm<Name> {
     listRunningTasks,
     async waitForTasks(service, count) {
       let tasks: SwarmTask[] = [];
-      await waitUntil(`${count} running tasks of ${service}`, async () => {
-        tasks = await listRunningTasks(service);
-        return tasks.length === count;
-      }, POLL_MS);
+      await waitUntil(
+        `${count} running tasks of ${service}`,
+        async () => {
+          tasks = await listRunningTasks(service);
+          return tasks.length === count;
+        },
+        POLL_MS,
+      );
       return tasks;
     },
     async execInService(service, ...command) {
@@ -96,9 +100,13 @@ function openSwarm<Name extends string>(set: HostSet<Name>): TestSwarm<Name> {
       return host.docker('exec', container, ...command);
     },
     waitForNode: (name, state) =>
-      waitUntil(`${name} to be ${state}`, async () => {
-        const nodes = await manager.docker('node', 'ls', '--format', '{{.Hostname}} {{lower .Status}}');
-        return nodes.split('\n').includes(`${name} ${state}`);
-      }, POLL_MS),
+      waitUntil(
+        `${name} to be ${state}`,
+        async () => {
+          const nodes = await manager.docker('node', 'ls', '--format', '{{.Hostname}} {{lower .Status}}');
+          return nodes.split('\n').includes(`${name} ${state}`);
+        },
+        POLL_MS,
+      ),
   };
 }
