@@ -11,6 +11,7 @@ import { benchNoop } from './noop.ts';
 import { bench as benchPlanEngine } from './plan-engine.ts';
 import type { Row } from './rig.ts';
 import { benchRollout, type LossRow } from './rollout.ts';
+import { benchSwarm } from './swarm.ts';
 import { benchVersion } from './version.ts';
 
 const { values } = parseArgs({
@@ -49,6 +50,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossR
   heal: () => benchHeal(),
   rollout: () => benchRollout(),
   nodes: () => benchNodes(),
+  swarm: () => benchSwarm(stacks ?? 20),
   memory: () => benchMemory(stacks ?? 1_000),
   backup: () => benchBackup(),
   'backup-downtime': () => benchBackupDowntime(),

@@ -1,4 +1,6 @@
 // Joins a set of test hosts into a real Swarm, for test/integration, the benchmarks and scripts/swarm.ts. Needs root.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Host } from './host.ts';
 import { type HostSet, type HostSetOptions, startHosts } from './host-set.ts';
 import { waitUntil } from './processes.ts';
@@ -24,6 +26,8 @@ export interface SwarmTask {
 export interface TestSwarm<Name extends string = string> extends HostSet<Name> {
   /** The first host. The methods below ask it, so it must be running. */
   readonly manager: Host;
+  /** Writes the files to a folder of the set, and runs `docker stack deploy` on the one named `composeFile`. */
+  deployStack(name: string, files: Readonly<Record<string, string>>, composeFile: string): Promise<void>;
   /** Lists the tasks of a service that are running and are meant to. */
   listRunningTasks(service: string): Promise<SwarmTask[]>;
   waitForTasks(service: string, count: number): Promise<SwarmTask[]>;
@@ -80,6 +84,15 @@ function openSwarm<Name extends string>(set: HostSet<Name>): TestSwarm<Name> {
     ...set,
     manager,
     listRunningTasks,
+    async deployStack(name, files, composeFile) {
+      const folder = join(set.folder, 'stacks', name);
+      for (const [path, text] of Object.entries(files)) {
+        mkdirSync(dirname(join(folder, path)), { recursive: true });
+        writeFileSync(join(folder, path), text);
+      }
+      const options = ['--detach', '--resolve-image', 'never', '--compose-file', join(folder, composeFile)];
+      await manager.docker('stack', 'deploy', ...options, name);
+    },
     async waitForTasks(service, count) {
       let tasks: SwarmTask[] = [];
       await waitUntil(

@@ -1,0 +1,81 @@
+// Measures a no-op `windlass plan` of the built program beside a no-op `docker stack deploy` of each stack.
+import { execFileSync } from 'node:child_process';
+import { loadavg } from 'node:os';
+import { join, resolve } from 'node:path';
+import { waitUntil } from '../test/hosts/processes.ts';
+import { startSwarm } from '../test/hosts/swarm.ts';
+import { BenchFleet } from './fleet.ts';
+import { median, type Row, round } from './rig.ts';
+
+const ROOT = resolve(import.meta.dirname, '..');
+const RUNS = 5;
+const BUDGET_RATIO = 4;
+const COMPOSE_FILE = `services:
+  web: &base
+    image: windlass-test/busybox:1
+    command: sleep 2147483647
+    init: true
+    stop_grace_period: 0s
+    deploy: { endpoint_mode: dnsrr }
+  side: *base
+`;
+
+function measure(work: () => void): number {
+  return median(
+    Array.from({ length: RUNS }, () => {
+      const startedAt = performance.now();
+      work();
+      return performance.now() - startedAt;
+    }),
+  );
+}
+
+export async function benchSwarm(size: number): Promise<readonly Row[]> {
+  execFileSync(process.execPath, [join(ROOT, 'scripts/build.mjs'), '--prepare'], { stdio: ['ignore', 2, 2] });
+  const swarm = await startSwarm(['node1', 'node2', 'node3'], { images: ['windlass-test/busybox:1'] });
+  const fleet = new BenchFleet(0);
+  try {
+    const names = Array.from({ length: size }, (_, index) => `wlt-bench-${index}`);
+    fleet.commit({
+      'fleet.yaml': 'apiVersion: windlass/v1\nkind: Fleet\ndefaults: { runtime: swarm }\n',
+      ...Object.fromEntries(names.map((name) => [`stacks/${name}/compose.yaml`, COMPOSE_FILE])),
+    });
+    const env = {
+      ...process.env,
+      DOCKER_HOST: swarm.manager.directAddress,
+      WINDLASS_SOURCE: fleet.repo,
+      WINDLASS_STATE: join(fleet.dir, 'state'),
+    };
+    const run = (program: string, ...args: readonly string[]): string =>
+      execFileSync(program, args, { env, cwd: fleet.dir, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
+    const windlass = (...args: readonly string[]): string => run(join(ROOT, 'dist/main.js'), ...args);
+    const deployAll = (): void => {
+      for (const name of names)
+        run('docker', 'stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', fleet.projectFile(name), name);
+    };
+    const isRunning = (): boolean =>
+      run('docker', 'service', 'ls', '--format', '{{.Replicas}}') === '1/1\n'.repeat(2 * size);
+
+    deployAll();
+    await waitUntil('all services to run', isRunning, 1_000);
+    const peerMs = measure(deployAll);
+    windlass('apply', '--yes', '--settle', '200ms');
+    // The exit code makes the benchmark fail unless the plan is empty.
+    const oursMs = measure(() => windlass('plan', '--detailed-exitcode'));
+    return [
+      {
+        bench: 'swarm-noop-plan',
+        stacks: size,
+        oursMs: round(oursMs),
+        peer: 'docker stack deploy per stack',
+        peerMs: round(peerMs),
+        ratio: round(peerMs / oursMs),
+        budgetMs: round(peerMs / BUDGET_RATIO),
+        note: `whole processes, three nodes; median of ${RUNS}; load average ${round(loadavg()[0] ?? 0)}`,
+      },
+    ];
+  } finally {
+    await fleet.dispose();
+    await swarm.stop();
+  }
+}
