@@ -4,6 +4,7 @@ import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
 import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
 import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
+import { openDockerSwarm } from '../adapters/docker/swarm/docker-swarm.ts';
 import { openPayloads } from '../adapters/payload/payloads.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
@@ -34,6 +35,7 @@ export function openNode(
     redact: (text) => redactor.redact(text),
     isOnThisHost: () => nodeFiles.ports.sharesFileSystem(),
   });
+  const swarm = openDockerSwarm({ host, run, redact: (text) => redactor.redact(text) });
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
@@ -51,12 +53,14 @@ export function openNode(
         },
         up: (input) => checkSharedPaths().then(() => engine.up(input)),
       },
+      swarm,
       jobs,
       payloads,
       ...nodeFiles.ports,
     },
     checkSharedPaths,
     async close() {
+      swarm.close();
       jobs.close();
       payloads.close();
       await nodeFiles.close();

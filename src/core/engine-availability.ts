@@ -1,7 +1,17 @@
 // Recognises the errors that mean that a node's engine cannot be used at all. They prove nothing about a stack, and
 // unfinished work must wait for the engine instead of failing.
 
-export const ENGINE_UNAVAILABLE_CODES = ['ENGINE_UNREACHABLE', 'ENGINE_CHANGED', 'ENGINE_DUPLICATE'] as const;
+const SWARM_UNAVAILABLE_CODES = ['SWARM_UNAVAILABLE', 'SWARM_NOT_MANAGER', 'SWARM_CHANGED'] as const;
+
+export const ENGINE_UNAVAILABLE_CODES = [
+  'ENGINE_UNREACHABLE',
+  'ENGINE_CHANGED',
+  'ENGINE_DUPLICATE',
+  ...SWARM_UNAVAILABLE_CODES,
+] as const;
+
+/** Only the node's Swarm stacks are affected. Its Compose stacks are not. */
+export const isSwarmUnavailable = (code: string): boolean => SWARM_UNAVAILABLE_CODES.some((known) => known === code);
 
 export const isEngineUnavailable = (code: string): boolean => ENGINE_UNAVAILABLE_CODES.some((known) => known === code);
 

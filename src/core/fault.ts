@@ -31,6 +31,18 @@ export const FAULTS = {
   ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
   ENGINE_TOO_OLD: { retry: 'manual', help: 'upgrade the Docker engine, or remove the unsupported option' },
   ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },
+  SWARM_NOT_MANAGER: {
+    retry: 'retry',
+    help: "set the stack's `node` to a Swarm manager, or run `docker swarm init` on this one; for a single host, remove `runtime: swarm`",
+  },
+  SWARM_UNAVAILABLE: {
+    retry: 'retry',
+    help: 'check the managers with `docker node ls`, and bring more than half of them online; running tasks are not affected',
+  },
+  SWARM_CHANGED: {
+    retry: 'manual',
+    help: "check the node's `host` and `managers`; if the Swarm was created anew, run `windlass nodes accept NODE`",
+  },
   COMPOSE_MISSING: { retry: 'manual', help: 'install the Docker Compose plugin, version 2.40 or newer' },
   COMPOSE_INVALID: {
     retry: 'manual',

@@ -40,7 +40,7 @@ export class OperationContext {
     const fenced = fenceDependencies(unfenced);
     const deps = shared ? fenced : withRestoredStacks(fenced);
     this.deps = deps;
-    this.node = createNode(deps.node ?? LOCAL_NODE, deps);
+    this.node = createNode(deps.node ?? LOCAL_NODE, deps, () => this.reader.declaresSwarm(this.node.name));
     this.#shared = shared ?? { reader: new FleetReader(deps), contexts: new Map(), createArchive: null };
     this.#shared.contexts.set(this.node.name, this);
     this.reader = this.#shared.reader;

@@ -3,7 +3,7 @@ import { fencePort, fenceStore } from '../state/fence.ts';
 import type { Dependencies } from './dependencies.ts';
 
 export function fenceDependencies(deps: Dependencies): Dependencies {
-  const { store, engine, jobs, files, plaintextFiles, payloads, vault, net } = deps;
+  const { store, engine, swarm, jobs, files, plaintextFiles, payloads, vault, net } = deps;
   return {
     ...deps,
     store: fenceStore(store),
@@ -12,6 +12,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
       // On a full disk no process can acquire the lease, so nothing else would restart the services of a backup.
       untilTakeover: ['start', 'unpause'],
     }),
+    swarm: fencePort(swarm, { unfenced: ['observe', 'taskLogs'] }),
     jobs: fencePort(jobs, { unfenced: ['watch', 'find', 'expired', 'close'] }),
     files: fencePort(files, { unfenced: ['conflicts', 'changed', 'scratch', 'edited', 'listUntracked', 'exists'] }),
     plaintextFiles: fencePort(plaintextFiles, { unfenced: ['fingerprint'] }),

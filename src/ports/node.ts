@@ -5,9 +5,12 @@ import type { HostFiles } from './host-files.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { Payloads } from './payloads.ts';
 import type { PlaintextFiles } from './plaintext-files.ts';
+import type { Swarm } from './swarm.ts';
 
 export interface NodePorts {
   readonly engine: ContainerEngine;
+  /** The cluster that the engine manages. If there is none, its calls fail with SWARM_NOT_MANAGER. */
+  readonly swarm: Swarm;
   readonly files: Files;
   readonly plaintextFiles: PlaintextFiles;
   readonly hostFiles: HostFiles;

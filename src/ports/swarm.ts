@@ -6,6 +6,10 @@ import type { LogLine, LogOptions } from './container-engine.ts';
 export interface Swarm {
   /** Throws instead of returning a partial result, also if the engine is no manager or the cluster has no quorum. */
   observe(signal?: AbortSignal): Promise<ObservedSwarm>;
+  /** Returns the ID that the node's own engine has in its Swarm, also on a worker, or null if it is in none. */
+  readNodeId(signal?: AbortSignal): Promise<string | null>;
+  /** Returns the digest that a tag has in its registry, or null if the registry cannot tell. */
+  resolveImage(reference: string, signal: AbortSignal): Promise<string | null>;
   /** Passes on the registry credentials of the image. Returns the ID. */
   createService(spec: ServiceSpec, signal: AbortSignal): Promise<string>;
   /** Passes on the registry credentials of the image. Returns false if the service has changed since it was observed. */

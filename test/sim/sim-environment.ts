@@ -23,6 +23,7 @@ import { SimWorld } from './docker/world.ts';
 import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
 import { SimulatedClock } from './simulated-clock.ts';
+import { openSimSwarm } from './swarm-port.ts';
 
 /** Tests may read and write raw keys, to check the stored format or to set up old and damaged state. */
 export interface SimDependencies extends Dependencies {
@@ -63,6 +64,7 @@ export class SimEnvironment {
       files: new ProjectFolders(this.dir),
       hostFiles: this.hostFiles,
       engine: openSimContainerEngine(world),
+      swarm: openSimSwarm(world),
       jobs: openSimJobRunner(world),
       payloads: null,
       sharesFileSystem: async () => true,

@@ -19,7 +19,6 @@ import { awaitAll } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
 import { type ApiRequest, openApiClient, toAbortFault } from './api/client.ts';
 import type { EngineHost, Environment } from './api/endpoint.ts';
-import { FrameReader, TtyReader } from './api/log-stream.ts';
 import {
   type ApiContainer,
   type ApiInspect,
@@ -28,6 +27,7 @@ import {
   toContainerDetail,
   toObservedNetwork,
 } from './api/objects.ts';
+import { readLogs } from './api/read-logs.ts';
 import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
@@ -266,32 +266,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   async function* logs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
     const { signal } = input;
     const container = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
-    const reader = container.Config?.Tty ? new TtyReader() : new FrameReader();
-    const body = await client.stream({
-      method: 'GET',
-      path: containerPath(id, '/logs'),
-      query: {
-        stdout: true,
-        stderr: true,
-        tail: Math.max(0, Math.floor(input.tail)),
-        since: input.sinceMs === undefined ? undefined : (input.sinceMs / 1000).toFixed(3),
-        follow: input.follow ?? false,
-      },
-      signal,
-    });
-    const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
-    try {
-      for await (const chunk of body as AsyncIterable<Buffer>)
-        for (const line of reader.push(chunk)) yield redactLine(line);
-      for (const line of reader.flush()) yield redactLine(line);
-    } catch (error) {
-      if (signal?.aborted) return;
-      throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine while reading logs', {
-        cause: error,
-      });
-    } finally {
-      body.destroy();
-    }
+    yield* readLogs(client, containerPath(id, '/logs'), Boolean(container.Config?.Tty), input, redact);
   }
 
   return {

@@ -1,4 +1,5 @@
 // The state that the engine reports for all projects, reduced to the fields that reconciliation needs.
+import type { Fault } from '../fault.ts';
 import type { ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
 
@@ -100,6 +101,8 @@ export interface Observed {
   readonly images: readonly ObservedImage[];
   /** The cluster that the engine manages. It is read only on a node that has a Swarm stack. */
   readonly swarm?: ObservedSwarm;
+  /** Why the cluster could not be read. The rest of the observation is complete. */
+  readonly swarmFault?: Fault;
 }
 
 /** An engine event. It tells a watcher to observe `project` again, or all projects if `project` is empty. */

@@ -125,11 +125,15 @@ export interface SwarmFile {
   readonly ID: string;
   readonly CreatedAt: string;
   readonly Spec: NamedSpec;
+  /** The SHA-256 of a config's content, in hex. Swarm does not reveal the content of a secret. */
+  readonly contentDigest?: string;
 }
 
 /** The whole cluster at one moment. Specs may contain secrets, so it is never stored or printed. */
 export interface ObservedSwarm {
   readonly clusterId: string;
+  /** The ID of the node's own engine in `nodes`. Absent if another manager answered in its place. */
+  readonly localNodeId?: string;
   readonly services: readonly SwarmService[];
   readonly tasks: readonly SwarmTask[];
   readonly nodes: readonly SwarmNode[];

@@ -73,7 +73,7 @@ export class PreviewNodes implements FleetAccess {
     if (!this.#unrestricted.nodeNames.includes(name))
       return stacks.map((stack) => ({ kind: 'invalid', name: stack, diagnostics: fleet.broken.get(stack) ?? [] }));
     const { deps, resolver } = this.forNode(name);
-    const node = createNode(name, deps);
+    const node = createNode(name, deps, () => stacks.some((stack) => fleet.stacks.get(stack)?.runtime === 'swarm'));
     const evaluations = await new StackEvaluator(deps, resolver, node, this).evaluate(
       stacks,
       snapshot,

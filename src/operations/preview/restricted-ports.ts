@@ -10,6 +10,7 @@ import type { Files } from '../../ports/files.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { NodePorts } from '../../ports/node.ts';
 import type { Source } from '../../ports/source.ts';
+import type { Swarm } from '../../ports/swarm.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getStacksDir, pathWithin } from '../resolve/paths.ts';
 import type { ReadOnlySource } from './merged-source.ts';
@@ -131,6 +132,7 @@ export const restrictNodePorts = (deps: Dependencies, signal: AbortSignal): Node
   ...restrictScratchPorts(deps, signal),
   hostFiles: restrictHostFiles(deps),
   plaintextFiles: restrict({}, 'it uses a decrypted file'),
+  swarm: restrict<Swarm>({ observe: () => deps.swarm.observe(signal) }, 'it needs to change the Swarm'),
   jobs: restrict({}, 'it needs to run a job'),
   payloads: null,
   sharesFileSystem: deps.sharesFileSystem,

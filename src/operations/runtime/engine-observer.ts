@@ -3,19 +3,32 @@
 
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
+import type { NodePorts } from '../../ports/node.ts';
+import { SwarmObserver } from './swarm-observer.ts';
 
 /** A list holds project names or stack IDs. */
 export type InspectScope = 'known' | 'all' | readonly string[];
 
 export class EngineObserver {
+  /** Whether the node has a declared or deployed Swarm stack. */
+  readonly usesSwarm: () => boolean;
   readonly #engine: ContainerEngine;
+  readonly #swarm: SwarmObserver;
   /** The observation that has not started yet. Later callers join it. */
   #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(engine: ContainerEngine) {
+  constructor({ engine, swarm }: Pick<NodePorts, 'engine' | 'swarm'>, usesSwarm: () => boolean) {
     this.#engine = engine;
+    this.#swarm = new SwarmObserver(swarm);
+    this.usesSwarm = usesSwarm;
+  }
+
+  /** Reads only the cluster, so it also works while the node's own engine is down and another manager answers. */
+  observeSwarm(): Promise<ObservedSwarm> {
+    return this.#swarm.observe();
   }
 
   observe(inspect: InspectScope): Promise<ObservedIndex> {
@@ -27,7 +40,11 @@ export class EngineObserver {
     const promise = this.#running.then(async () => {
       this.#next = null;
       const wanted = request.inspect;
-      return indexObserved(await this.#engine.observe({ inspect: wanted instanceof Set ? [...wanted] : wanted }));
+      const [observed, cluster] = await Promise.all([
+        this.#engine.observe({ inspect: wanted instanceof Set ? [...wanted] : wanted }),
+        this.usesSwarm() ? this.#swarm.tryObserve() : {},
+      ]);
+      return indexObserved({ ...observed, ...cluster });
     });
     this.#next = Object.assign(request, { promise });
     this.#running = promise.catch(() => {});

@@ -6,6 +6,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { EngineObserver } from './engine-observer.ts';
 import { RUNTIMES } from './registry.ts';
 import type { StackRuntime } from './stack-runtime.ts';
+import { createSwarmUsageCheck } from './swarm-usage.ts';
 
 export interface Node extends NodePorts {
   readonly name: string;
@@ -14,16 +15,16 @@ export interface Node extends NodePorts {
   runtime(kind?: RuntimeKind): StackRuntime;
 }
 
-export function createNode(name: string, deps: Dependencies): Node {
-  const { engine, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem } = deps;
-  const observer = new EngineObserver(engine);
+export function createNode(name: string, deps: Dependencies, declaresSwarm: () => boolean): Node {
+  const { engine, swarm, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem } = deps;
+  const observer = new EngineObserver(deps, createSwarmUsageCheck(name, deps, declaresSwarm));
   const runtimes = new Map([...RUNTIMES].map(([kind, Runtime]) => [kind, new Runtime(deps, observer)]));
   function runtime(kind: RuntimeKind = DEFAULT_RUNTIME): StackRuntime {
     const found = runtimes.get(kind);
     if (!found) throw createUnsupportedRuntimeFault(kind);
     return found;
   }
-  return { name, engine, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem, observer, runtime };
+  return { name, engine, swarm, files, plaintextFiles, hostFiles, jobs, payloads, sharesFileSystem, observer, runtime };
 }
 
 /** Declarations are validated earlier, so only a record that another version stored can cause this error. */

@@ -45,6 +45,13 @@ export class FleetReader {
     return current === null || summarize(current.fleet) !== summarize(snapshot.fleet);
   }
 
+  /** Whether one of the commits that were read last declares a Swarm stack on the node. */
+  declaresSwarm(node: string): boolean {
+    for (const { fleet } of this.#snapshots.values())
+      for (const stack of fleet.stacks.values()) if (stack.runtime === 'swarm' && stack.node === node) return true;
+    return false;
+  }
+
   async #load(commit: string): Promise<FleetSnapshot> {
     const { source, state, settings, hostFiles, nodePorts } = this.#deps;
     const facts = await source.commit(commit);

@@ -5,6 +5,8 @@ import { Fault } from '../../../src/core/fault.ts';
 import type { Resources } from '../../../src/core/state/desired.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { ContainerEngine, LogLine } from '../../../src/ports/container-engine.ts';
+import type { Swarm } from '../../../src/ports/swarm.ts';
+import { SimSwarm } from '../swarm.ts';
 import type { Behaviour } from './behaviour.ts';
 import { type SimContainer, SimEngine } from './engine-state.ts';
 
@@ -60,6 +62,7 @@ export const testImages = [
 
 export class SimWorld {
   readonly engine: SimEngine;
+  readonly swarm: SimSwarm;
   readonly clock: Clock;
   readonly calls: SimCall[] = [];
   readonly readFile: (path: string) => string | null;
@@ -80,6 +83,7 @@ export class SimWorld {
   constructor(options: SimOptions) {
     this.clock = options.clock;
     this.engine = new SimEngine(options.clock, options.seed ?? 'world');
+    this.swarm = new SimSwarm(this);
     this.readFile = options.readFile ?? readFromDisk;
     this.composeVersion = options.composeVersion ?? '2.40.3';
     for (const tag of options.images ?? testImages) this.addImage(tag);
@@ -259,7 +263,11 @@ export class SimWorld {
   }
 
   /** The next `times` calls of this method fail before they have any effect. */
-  failNext(method: keyof ContainerEngine, fault = new Fault('ENGINE_REFUSED', 'injected fault'), times = 1): void {
+  failNext(
+    method: keyof ContainerEngine | `swarm.${keyof Swarm}`,
+    fault = new Fault('ENGINE_REFUSED', 'injected fault'),
+    times = 1,
+  ): void {
     this.#nextFaults.push({ method, fault, times });
   }
 

@@ -1,0 +1,40 @@
+// Streams the redacted output of a container or a Swarm task.
+import { Fault } from '../../../core/fault.ts';
+import type { LogLine, LogOptions } from '../../../ports/container-engine.ts';
+import type { ApiClient } from './client.ts';
+import { FrameReader, TtyReader } from './log-stream.ts';
+
+export async function* readLogs(
+  client: ApiClient,
+  path: string,
+  hasTty: boolean,
+  { tail, sinceMs, follow = false, signal }: LogOptions,
+  redact: (text: string) => string,
+): AsyncGenerator<LogLine> {
+  const reader = hasTty ? new TtyReader() : new FrameReader();
+  const body = await client.stream({
+    method: 'GET',
+    path,
+    query: {
+      stdout: true,
+      stderr: true,
+      tail: Math.max(0, Math.floor(tail)),
+      since: sinceMs === undefined ? undefined : (sinceMs / 1000).toFixed(3),
+      follow,
+    },
+    signal,
+  });
+  const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
+  try {
+    for await (const chunk of body as AsyncIterable<Buffer>)
+      for (const line of reader.push(chunk)) yield redactLine(line);
+    for (const line of reader.flush()) yield redactLine(line);
+  } catch (error) {
+    if (signal?.aborted) return;
+    throw new Fault('ENGINE_UNREACHABLE', 'lost the connection to the Docker engine while reading logs', {
+      cause: error,
+    });
+  } finally {
+    body.destroy();
+  }
+}
