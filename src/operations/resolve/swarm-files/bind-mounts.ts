@@ -1,0 +1,143 @@
+// Turns read-only bind mounts of repository paths into configs and secrets, because the nodes have no checkout.
+import { posix } from 'node:path';
+import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
+import type { ComposeJson } from '../../../core/render/project-context.ts';
+import type { Place } from '../../../core/spec/diagnostic.ts';
+import type { TreeEntry } from '../../../core/state/listing.ts';
+import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
+import type { FileTarget } from '../../../core/swarm/objects.ts';
+import { pathWithin } from '../paths.ts';
+import type { Resolution } from '../resolution.ts';
+import type { FileSet } from './file-set.ts';
+import { type FileContent, readHostFile, readTrackedFile } from './read-content.ts';
+
+const MAX_FOLDER_FILES = 100;
+/** Empty files that only make git keep a folder. */
+const PLACEHOLDER = /(?:^|\/)\.(?:git)?keep$/;
+const DATA_HELP = 'for data, use a named volume, or an absolute path that exists on the nodes';
+
+export interface MountedFile {
+  readonly kind: SwarmFileKind;
+  readonly name: string;
+  readonly target: FileTarget;
+}
+
+export interface BindContext {
+  readonly resolution: Resolution;
+  readonly files: FileSet;
+  readonly service: string;
+  readonly decrypts: boolean;
+  /** The targets of all mounts, configs and secrets of the service. */
+  readonly targets: readonly string[];
+  readonly place: Place;
+}
+
+interface ConvertedBind {
+  readonly files: readonly MountedFile[];
+  /** What remains under `volumes`. */
+  readonly volumes: readonly ComposeJson[];
+}
+
+const REFUSED: ConvertedBind = { files: [], volumes: [] };
+
+export async function convertBind(context: BindContext, volume: ComposeJson): Promise<ConvertedBind> {
+  const { tracked, treeDir, desiredFields } = context.resolution;
+  const source = posix.resolve(unescapeDollars(volume.source));
+  const target = posix.resolve('/', unescapeDollars(volume.target));
+  const { overlay } = desiredFields;
+  const inOverlay = overlay?.paths.find((path) => posix.resolve(overlay.directory, path) === source);
+  const written = inOverlay ?? pathWithin(treeDir, source);
+  if (written === null) return { files: [], volumes: [volume] };
+
+  const shown = written || 'the repository';
+  const path = (await tracked.followLinks(written)) ?? written;
+  const entries = tracked.list(path);
+  if (inOverlay === undefined && entries.length === 0)
+    return refuse(context, `${shown}, which is not in git`, `commit it and mount it with \`:ro\`; ${DATA_HELP}`);
+  if (!volume.read_only)
+    return refuse(context, `${shown} writable`, `add \`:ro\` if the service only reads it; ${DATA_HELP}`);
+
+  if (inOverlay !== undefined) {
+    if ((await context.resolution.statHost(source, { isControllers: true }))?.kind !== 'file')
+      return refuse(context, `the folder ${shown} from the overlay`, `mount its files one by one; ${DATA_HELP}`);
+    const content = await readHostFile(context.resolution, source, { ...context, kind: 'secret' });
+    const isExecutable = await isExecutableOnHost(context.resolution, source);
+    return { files: mountFile(context, written, target, content, isExecutable), volumes: [] };
+  }
+  const entry = tracked.get(path);
+  if (entry) return { files: await mountTracked(context, entry, target, ''), volumes: [] };
+
+  if (entries.length > MAX_FOLDER_FILES)
+    return refuse(
+      context,
+      `${shown}, which has ${entries.length} files; at most ${MAX_FOLDER_FILES} can become configs`,
+      'mount only the files that the service needs, or put the folder into the image',
+    );
+  return {
+    files: await mountFolder(context, path, entries, target),
+    // A bind mount hides what the image has in that folder. Configs alone would leave it visible.
+    volumes: [{ type: 'tmpfs', target: volume.target, tmpfs: { mode: 0o755 } }],
+  };
+}
+
+async function mountFolder(
+  context: BindContext,
+  folder: string,
+  entries: readonly TreeEntry[],
+  folderTarget: string,
+): Promise<readonly MountedFile[]> {
+  const { tracked } = context.resolution;
+  const deeperTargets = context.targets.filter((other) => pathWithin(folderTarget, other));
+  const mounted: MountedFile[] = [];
+  for (const { path } of entries) {
+    const subpath = posix.relative(`/${folder}`, `/${path}`);
+    const target = posix.join(folderTarget, subpath);
+    if (PLACEHOLDER.test(subpath) || deeperTargets.some((deeper) => pathWithin(deeper, target) !== null)) continue;
+    const entry = tracked.get((await tracked.followLinks(path)) ?? '');
+    if (entry) mounted.push(...(await mountTracked(context, entry, target, subpath)));
+    else refuse(context, `${path}, a link that leads to no file in git`, 'replace the link with the files');
+  }
+  return mounted;
+}
+
+async function mountTracked(
+  context: BindContext,
+  entry: TreeEntry,
+  target: string,
+  subpath: string,
+): Promise<readonly MountedFile[]> {
+  if (entry.mode === '160000') return refuse(context, `the submodule ${entry.path}`, 'commit its files instead').files;
+  const content = await readTrackedFile(context.resolution, entry, { ...context, kind: 'config', subpath });
+  return mountFile(context, entry.path, target, content, entry.mode === '100755');
+}
+
+function mountFile(
+  { files, place }: BindContext,
+  path: string,
+  target: string,
+  content: FileContent | null,
+  isExecutable: boolean,
+): readonly MountedFile[] {
+  if (content === null) return [];
+  // The API returns the content of a config, so only what git shows becomes one.
+  const kind = content.isDecrypted || content.committed === null ? 'secret' : 'config';
+  const key = posix.basename(path);
+  const name = files.add({ kind, key, spec: { Name: `${files.namespace}_${key}` }, place }, content);
+  return [{ kind, name, target: { Name: target, UID: '0', GID: '0', Mode: isExecutable ? 0o555 : 0o444 } }];
+}
+
+async function isExecutableOnHost({ deps }: Resolution, path: string): Promise<boolean> {
+  for await (const { mode } of deps.hostFiles.walk(path)) return (mode & 0o100) !== 0;
+  return false;
+}
+
+function refuse({ resolution, service, place }: BindContext, what: string, help: string): ConvertedBind {
+  resolution.block({
+    code: 'SWARM_MOUNT_REFUSED',
+    summary: `service ${service} mounts ${what}`,
+    detail: 'the nodes of a Swarm have no copy of the repository, so a relative mount must become read-only configs',
+    help,
+    place,
+  });
+  return REFUSED;
+}

@@ -1,0 +1,146 @@
+// Works out the configs and secrets of a Swarm stack, and where each service gets them. It writes nothing.
+import { posix } from 'node:path';
+import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
+import type { ComposeJson } from '../../../core/render/project-context.ts';
+import type { Place } from '../../../core/spec/diagnostic.ts';
+import type { Path } from '../../../core/spec/yaml.ts';
+import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
+import { getFilePath, type ServiceFiles, type SwarmFiles } from '../../../core/swarm/files.ts';
+import type { Labels, NamedSpec } from '../../../core/swarm/objects.ts';
+import { type Declaration, renderDeclaration } from '../declaration.ts';
+import type { Resolution } from '../resolution.ts';
+import { convertBind, type MountedFile } from './bind-mounts.ts';
+import { type FileDeclaration, FileSet } from './file-set.ts';
+import { type FileContent, readDeclaredFile } from './read-content.ts';
+
+export interface SwarmFilesInput {
+  /** Compose's final output, with its secrets opened. */
+  readonly project: ComposeJson;
+  /** The values of the variables that `environment:` names. */
+  readonly environment: Readonly<Record<string, string>>;
+  readonly salt: string;
+  /** Finds a key of the model in the Compose files. */
+  readonly locate: (path: Path) => Place | undefined;
+}
+
+/** Reports problems with `resolution.block`. The result is then incomplete. */
+export function resolveSwarmFiles(resolution: Resolution, input: SwarmFilesInput): Promise<SwarmFiles> {
+  return new FileResolver(resolution, input).resolve();
+}
+
+class FileResolver {
+  readonly #resolution: Resolution;
+  readonly #input: SwarmFilesInput;
+  readonly #extensions: Declaration['extensions'];
+  readonly #files: FileSet;
+
+  constructor(resolution: Resolution, input: SwarmFilesInput) {
+    this.#resolution = resolution;
+    this.#input = input;
+    this.#extensions = renderDeclaration(resolution.stack, resolution.snapshot).extensions;
+    this.#files = new FileSet(resolution, input.salt);
+  }
+
+  async resolve(): Promise<SwarmFiles> {
+    const services = new Map<string, ServiceFiles>();
+    for (const [name, service] of Object.entries<ComposeJson>(this.#input.project.services ?? {}))
+      services.set(name, await this.#resolveService(name, service));
+    return { files: this.#files.list(), contents: this.#files.contents, services };
+  }
+
+  #locate(...path: Path): Place {
+    return this.#input.locate(path) ?? this.#resolution.stack.place;
+  }
+
+  async #resolveService(name: string, service: ComposeJson): Promise<ServiceFiles> {
+    const { decrypt: decrypts = true, onFileChange } = this.#extensions[name] ?? {};
+    if (onFileChange?.kind === 'signal' || onFileChange?.kind === 'ignore')
+      this.#resolution.block({
+        code: 'SWARM_MOUNT_REFUSED',
+        summary: `service ${name} sets \`onFileChange\`, but Swarm cannot change the files of a running task`,
+        help: 'remove `onFileChange`: a changed file starts a rolling update',
+        place: this.#locate('services', name, 'x-windlass', 'onFileChange'),
+      });
+
+    const mounted: MountedFile[] = [];
+    for (const kind of ['config', 'secret'] as const)
+      for (const use of service[`${kind}s`] ?? [])
+        mounted.push({
+          kind,
+          name: await this.#addDeclared(kind, use.source, decrypts),
+          target: {
+            Name: getTargetName(kind, use),
+            UID: use.uid || '0',
+            GID: use.gid || '0',
+            Mode: typeof use.mode === 'string' ? Number.parseInt(use.mode, 8) : (use.mode ?? 0o444),
+          },
+        });
+
+    const declared: readonly ComposeJson[] = service.volumes ?? [];
+    const targets = [
+      ...mounted.map(({ kind, target }) => getFilePath(kind, target.Name)),
+      ...[...declared.map(({ target }) => target), ...(service.tmpfs ?? []).map((line: string) => line.split(':')[0])].map(
+        (target) => posix.resolve('/', unescapeDollars(target)),
+      ),
+    ];
+    const context = { resolution: this.#resolution, files: this.#files, service: name, decrypts, targets };
+    const volumes: ComposeJson[] = [];
+    for (const [index, volume] of declared.entries()) {
+      const converted =
+        volume.type === 'bind'
+          ? await convertBind({ ...context, place: this.#locate('services', name, 'volumes', index) }, volume)
+          : { files: [], volumes: [volume] };
+      mounted.push(...converted.files);
+      volumes.push(...converted.volumes);
+    }
+
+    // `docker stack deploy` sorts them by name too.
+    mounted.sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)));
+    const select = (kind: SwarmFileKind): readonly MountedFile[] => mounted.filter((file) => file.kind === kind);
+    return {
+      Configs: select('config').map((file) => ({ ConfigName: file.name, File: file.target })),
+      Secrets: select('secret').map((file) => ({ SecretName: file.name, File: file.target })),
+      volumes,
+    };
+  }
+
+  /** Returns the name in the cluster. */
+  async #addDeclared(kind: SwarmFileKind, key: string, decrypts: boolean): Promise<string> {
+    const definition = this.#input.project[`${kind}s`]?.[key] ?? {};
+    const spec = buildSpec(definition, `${this.#files.namespace}_${key}`);
+    const declaration = { kind, key, spec, place: this.#locate(`${kind}s`, key) };
+    if (definition.external) return this.#files.addExternal(declaration);
+    if (definition.driver) return this.#files.addDriven(declaration);
+    const content = definition.file
+      ? await readDeclaredFile(this.#resolution, unescapeDollars(definition.file), { ...declaration, decrypts })
+      : this.#readInline(declaration, definition);
+    return content ? this.#files.add(declaration, content) : spec.Name;
+  }
+
+  /** Any variable may be a secret, so inline content counts as private. */
+  #readInline({ kind, key }: FileDeclaration, { environment: variable, content = '' }: ComposeJson): FileContent {
+    const { environment } = this.#input;
+    const value = Object.hasOwn(environment, variable) ? environment[variable] : '';
+    return {
+      origin: variable ? `the variable ${variable} of ${kind} ${key}` : `the content of ${kind} ${key}`,
+      bytes: Buffer.from(variable ? (value ?? '') : unescapeDollars(content)),
+      committed: null,
+      isDecrypted: false,
+    };
+  }
+}
+
+/** Compose spells out the default target, and `docker stack deploy` does not. The path in the container is the same. */
+function getTargetName(kind: SwarmFileKind, { source, target }: ComposeJson): string {
+  return !target || (kind === 'secret' && target === `/run/secrets/${source}`) ? source : unescapeDollars(target);
+}
+
+const unescapeMap = (map: Labels = {}): Labels =>
+  Object.fromEntries(Object.entries(map).map(([key, value]) => [unescapeDollars(key), unescapeDollars(value)]));
+
+const buildSpec = (definition: ComposeJson, defaultName: string): NamedSpec => ({
+  Name: unescapeDollars(definition.name ?? defaultName),
+  Labels: unescapeMap(definition.labels),
+  ...(definition.template_driver ? { Templating: { Name: definition.template_driver } } : {}),
+  ...(definition.driver ? { Driver: { Name: definition.driver, Options: unescapeMap(definition.driver_opts) } } : {}),
+});
