@@ -66,6 +66,8 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   SPEC_INVALID: "a key, type or value does not match the document's schema; see `windlass schema KIND`",
   STACK_AMBIGUOUS: 'a folder has several Compose files, and none of them takes precedence',
   STACK_EMPTY: 'a stack has neither an app nor a Compose file in its folder',
+  SWARM_FILE_INVALID: 'the content of a Swarm config or secret is empty, too large or not a file',
+  SWARM_MOUNT_REFUSED: 'a relative bind mount cannot become configs, and the nodes of a Swarm have no checkout',
   STACK_TWICE: 'two stacks have the same name',
   TEMPLATE_FAILED: 'the template of an app cannot be rendered with these variables',
   TEMPLATE_MISSING: 'an app has no Compose template',

@@ -99,6 +99,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'stop the stack, keep the data in one of the two locations and move the other away; or correct `--overlay`',
   },
+  SWARM_FILE_MISSING: {
+    retry: 'retry',
+    help: 'create it with `docker config create` or `docker secret create`, or declare its content instead of `external: true`',
+  },
   NETWORK_CONFLICT: { retry: 'manual', help: 'remove the manually created network, or declare it as external' },
   NETWORK_IN_USE: {
     retry: 'manual',

@@ -35,6 +35,7 @@ export const FAULT_REASONS = {
   OVERLAY_UNAVAILABLE: 'Failed',
   MOUNT_NOT_ON_NODE: 'Failed',
   OVERLAY_CONFLICT: 'Failed',
+  SWARM_FILE_MISSING: 'Failed',
   NETWORK_CONFLICT: 'Conflict',
   NETWORK_IN_USE: 'Conflict',
   NODE_CHANGED: 'Conflict',

@@ -17,6 +17,8 @@ export interface DesiredSwarmFile {
   /** Without content. Unless the file is external, its name changes with its content. */
   readonly spec: NamedSpec;
   readonly isExternal: boolean;
+  /** The SHA-256 of the content, only for a config that is readable in git. */
+  readonly contentDigest?: string;
 }
 
 /** It contains no secrets, so it can be stored. */

@@ -56,8 +56,12 @@ const isOwn = ({ Spec }: SwarmFile): boolean => Spec.Labels?.[FILE_LABEL] !== un
 
 /** The task of a plugin or of a network attachment has no container spec. */
 const listUses = (container: ContainerSpec | undefined): readonly FileUse[] => [
-  ...(container?.Configs ?? []).map(({ ConfigName, File }): FileUse => ({ kind: 'config', name: ConfigName, file: File })),
-  ...(container?.Secrets ?? []).map(({ SecretName, File }): FileUse => ({ kind: 'secret', name: SecretName, file: File })),
+  ...(container?.Configs ?? []).map(
+    ({ ConfigName, File }): FileUse => ({ kind: 'config', name: ConfigName, file: File }),
+  ),
+  ...(container?.Secrets ?? []).map(
+    ({ SecretName, File }): FileUse => ({ kind: 'secret', name: SecretName, file: File }),
+  ),
 ];
 
 /** The absolute path in the container. */
@@ -85,27 +89,44 @@ export function withFileIds(spec: ServiceSpec, ids: FileIds): ServiceSpec {
   });
 }
 
-/** Keeps the configs of an adopted service that already have the desired content, so that its tasks need not restart. */
+/**
+ * Keeps the configs of an adopted service that already have the desired content, and its spelling of equal targets, so
+ * that its tasks need not restart.
+ */
 export function keepEqualConfigs(
   spec: ServiceSpec,
   live: ServiceSpec | undefined,
   desired: DesiredSwarm,
   observed: ObservedSwarm,
 ): ServiceSpec {
-  const { Configs } = spec.TaskTemplate.ContainerSpec;
-  const liveConfigs = live?.TaskTemplate.ContainerSpec.Configs;
-  if (!Configs || !liveConfigs) return spec;
+  const { Configs, Secrets } = spec.TaskTemplate.ContainerSpec;
+  const liveUses = listUses(live?.TaskTemplate.ContainerSpec);
+  const findLive = (kind: SwarmFileKind, file: FileTarget | undefined): FileUse | undefined =>
+    liveUses.find(
+      (use) =>
+        use.kind === kind && file && use.file && getFilePath(kind, use.file.Name) === getFilePath(kind, file.Name),
+    );
+  const keepTarget = <Use extends { readonly File?: FileTarget }>(kind: SwarmFileKind, use: Use): Use => {
+    const Name = findLive(kind, use.File)?.file?.Name;
+    return Name === undefined ? use : { ...use, File: { ...use.File, Name } };
+  };
+  const selectName = (name: string, liveUse: FileUse | undefined): string => {
+    const wanted = desired.files.find(({ kind, spec }) => kind === 'config' && spec.Name === name);
+    const current = liveUse && findObserved(observed, 'config', liveUse.name);
+    if (!wanted?.contentDigest || !current || isOwn(current)) return name;
+    const isEqual =
+      current.contentDigest === wanted.contentDigest &&
+      JSON.stringify(current.Spec.Templating ?? null) === JSON.stringify(wanted.spec.Templating ?? null);
+    return isEqual ? current.Spec.Name : name;
+  };
   return withContainer(spec, {
-    Configs: Configs.map((use) => {
-      const wanted = desired.files.find(({ kind, spec }) => kind === 'config' && spec.Name === use.ConfigName);
-      const liveUse = liveConfigs.find(({ File }) => File?.Name === use.File?.Name);
-      const current = liveUse && findObserved(observed, 'config', liveUse.ConfigName);
-      if (!wanted?.contentDigest || !current || isOwn(current)) return use;
-      const isEqual =
-        current.contentDigest === wanted.contentDigest &&
-        JSON.stringify(current.Spec.Templating ?? null) === JSON.stringify(wanted.spec.Templating ?? null);
-      return isEqual ? { ...use, ConfigName: current.Spec.Name } : use;
+    ...(Configs && {
+      Configs: Configs.map((use) => ({
+        ...keepTarget('config', use),
+        ConfigName: selectName(use.ConfigName, findLive('config', use.File)),
+      })),
     }),
+    ...(Secrets && { Secrets: Secrets.map((use) => keepTarget('secret', use)) }),
   });
 }
 

@@ -34,6 +34,8 @@ interface Project extends Partial<Record<Section, Readonly<Record<string, { read
 const plans = new WeakMap<Resolution, DecryptedMounts>();
 
 export async function mountDecryptedFiles(resolution: Resolution, model: string): Promise<string> {
+  // Swarm gets the plaintext through its API, so none is written to a host.
+  if (resolution.stack.runtime === 'swarm') return model;
   const mounts = plans.get(resolution) ?? (await new MountPlanner(resolution).plan(JSON.parse(model) as Project));
   plans.set(resolution, mounts);
   return withDecryptedMounts(model, mounts);

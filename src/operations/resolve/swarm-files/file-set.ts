@@ -67,7 +67,8 @@ export class FileSet {
       salt: publicBytes ? null : this.#salt,
     });
     this.contents.set(Name, bytes);
-    const digest = publicBytes && !isDecrypted ? { contentDigest: createHash('sha256').update(bytes).digest('hex') } : {};
+    const digest =
+      publicBytes && !isDecrypted ? { contentDigest: createHash('sha256').update(bytes).digest('hex') } : {};
     return this.#put({ kind, key, spec: { ...labeled, Name }, isExternal: false, ...digest });
   }
 

@@ -79,9 +79,10 @@ class FileResolver {
     const declared: readonly ComposeJson[] = service.volumes ?? [];
     const targets = [
       ...mounted.map(({ kind, target }) => getFilePath(kind, target.Name)),
-      ...[...declared.map(({ target }) => target), ...(service.tmpfs ?? []).map((line: string) => line.split(':')[0])].map(
-        (target) => posix.resolve('/', unescapeDollars(target)),
-      ),
+      ...[
+        ...declared.map(({ target }) => target),
+        ...(service.tmpfs ?? []).map((line: string) => line.split(':')[0]),
+      ].map((target) => posix.resolve('/', unescapeDollars(target))),
     ];
     const context = { resolution: this.#resolution, files: this.#files, service: name, decrypts, targets };
     const volumes: ComposeJson[] = [];
