@@ -1,0 +1,79 @@
+// Replaces the values in a service spec that may be secrets with salted digests.
+import { digestParts } from '../render/content-digests.ts';
+import { mayBeSecret, SECRET_NAME } from '../render/desired.ts';
+import { findWholeWords } from '../render/secrets/private-values.ts';
+import { NAMESPACE_LABEL, type ServiceSpec } from './objects.ts';
+
+export interface Masking {
+  readonly salt: string;
+  /** A string that contains one of these is masked. */
+  readonly secretValues: readonly string[];
+  /** Short values, which count only as whole words. */
+  readonly maskedValues: readonly string[];
+}
+
+const MASK = /^~[0-9a-f]{12}$/;
+const PASSWORD_OPTION = /\b(?:pass|passwd|password|secret)=/i;
+
+/** The fields that identify objects or select a behaviour. Windlass needs their values, so they are never masked. */
+const PLAIN_FIELDS: ReadonlySet<string> = new Set([
+  ...['Name', 'Image', 'Type', 'Source', 'Target', 'Configs', 'Secrets', 'Placement'],
+  ...['RestartPolicy', 'UpdateConfig', 'RollbackConfig', 'EndpointSpec'],
+]);
+/** The maps whose keys the user chooses. */
+const USER_MAPS: ReadonlySet<string> = new Set(['Labels', 'Options', 'DriverOpts', 'Sysctls']);
+
+export const maskValue = (salt: string, text: string): string => `~${digestParts(salt, text).slice(0, 12)}`;
+
+function splitVariable(entry: string): readonly [name: string, value: string | null] {
+  const index = entry.indexOf('=');
+  return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
+}
+
+const mapValues = (object: object, change: (key: string, value: unknown) => unknown): object =>
+  Object.fromEntries(Object.entries(object).map(([key, value]) => [key, change(key, value)]));
+
+export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }: Masking): ServiceSpec {
+  const words = findWholeWords(maskedValues);
+  // A value that only looks like a mask is masked too, so that every mask in the result is a real one.
+  const mask = (text: string, isSecret = false): string =>
+    isSecret || mayBeSecret(text, secretValues) || PASSWORD_OPTION.test(text) || words?.test(text) || MASK.test(text)
+      ? maskValue(salt, text)
+      : text;
+  const walk = (field: string, value: unknown): unknown => {
+    if (PLAIN_FIELDS.has(field)) return value;
+    if (typeof value === 'string') {
+      if (field !== 'Env') return mask(value);
+      const [name, text] = splitVariable(value);
+      return text === null ? name : `${name}=${mask(text, SECRET_NAME.test(name))}`;
+    }
+    if (Array.isArray(value)) return value.map((item) => walk(field, item));
+    if (typeof value !== 'object' || value === null) return value;
+    if (!USER_MAPS.has(field)) return mapValues(value, walk);
+    return mapValues(value, (key, text) =>
+      key === NAMESPACE_LABEL ? text : mask(String(text), field !== 'Labels' && SECRET_NAME.test(key)),
+    );
+  };
+  return walk('', spec) as ServiceSpec;
+}
+
+/** Masks an observed spec wherever the desired one is masked, so that the two can be compared without the secrets. */
+export function maskLike(observed: ServiceSpec, desired: ServiceSpec, salt: string): ServiceSpec {
+  const maskVariables = (entries: readonly string[], wanted: readonly string[]): string[] => {
+    const values = new Map(wanted.map(splitVariable));
+    return entries.map((entry) => {
+      const [name, text] = splitVariable(entry);
+      return text !== null && MASK.test(values.get(name) ?? '') ? `${name}=${maskValue(salt, text)}` : entry;
+    });
+  };
+  const walk = (field: string, value: unknown, wanted: unknown): unknown => {
+    if (typeof value === 'string')
+      return typeof wanted === 'string' && MASK.test(wanted) ? maskValue(salt, value) : value;
+    if (typeof value !== 'object' || value === null || typeof wanted !== 'object' || wanted === null) return value;
+    const getWanted = (key: string | number): unknown => (wanted as Record<string, unknown>)[key];
+    if (!Array.isArray(value)) return mapValues(value, (key, child) => walk(key, child, getWanted(key)));
+    if (field === 'Env') return maskVariables(value, wanted as string[]);
+    return value.map((item, index) => walk(field, item, getWanted(index)));
+  };
+  return walk('', observed, desired) as ServiceSpec;
+}

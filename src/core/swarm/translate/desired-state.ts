@@ -1,0 +1,74 @@
+// Turns the desired state that was built for Compose into that of a Swarm stack.
+import { digestParts } from '../../render/content-digests.ts';
+import type { ComposeJson } from '../../render/project-context.ts';
+import type { Desired, DesiredService } from '../../state/desired.ts';
+import type { DesiredSwarmFile, SwarmModel } from '../desired.ts';
+import { type Masking, maskSpec } from '../mask-spec.ts';
+import type { ServiceSpec } from '../objects.ts';
+import { getNetworkName, listUsedNetworks, translateNetworks, translatePorts } from './networks.ts';
+
+export interface TranslatedStack {
+  /** Compose's output after `unescapeModel`. */
+  readonly project: ComposeJson;
+  readonly services: SwarmModel['services'];
+  readonly files: readonly DesiredSwarmFile[];
+}
+
+/** The caller computes the stack's digests again, because those of the services change. */
+export function toSwarmDesired(desired: Desired, translated: TranslatedStack, masking: Masking): Desired {
+  const { project, services, files } = translated;
+  const namespace = desired.project;
+  return {
+    ...desired,
+    services: desired.services.map((service) => {
+      const spec = services.get(service.name);
+      return spec ? describeService(service, project.services[service.name], spec, masking.salt) : service;
+    }),
+    networks: listUsedNetworks(project).map(
+      (key) =>
+        desired.networks.find((network) => network.key === key) ?? {
+          key,
+          name: getNetworkName(project, namespace, key),
+          external: false,
+          hash: '',
+          internal: false,
+        },
+    ),
+    swarm: {
+      services: [...services].map(([key, spec]) => ({ key, spec: maskSpec(spec, masking) })),
+      networks: translateNetworks(project, namespace),
+      files,
+    },
+  };
+}
+
+function describeService(
+  { otherHashes: _hashes, strangers: _strangers, ...service }: DesiredService,
+  definition: ComposeJson,
+  spec: ServiceSpec,
+  salt: string,
+): DesiredService {
+  const { Mode, TaskTemplate } = spec;
+  const unscaled = Mode?.Replicated ? { ...spec, Mode: { Replicated: {} } } : spec;
+  const isJob = Boolean(Mode?.ReplicatedJob ?? Mode?.GlobalJob);
+  const alwaysRestarts = (TaskTemplate.RestartPolicy?.Condition ?? 'any') === 'any';
+  return {
+    ...service,
+    hash: digestParts(salt, JSON.stringify(unscaled)),
+    definition: null,
+    parents: [],
+    pullPolicy: 'missing',
+    build: null,
+    containerName: null,
+    oneShot: isJob || (alwaysRestarts ? false : service.oneShot),
+    networks: (TaskTemplate.Networks ?? []).map(({ Target, Aliases = [] }) => ({ name: Target, aliases: Aliases })),
+    ports: translatePorts(definition).map(({ PublishedPort = 0, TargetPort, Protocol }) => ({
+      hostIp: '',
+      published: PublishedPort,
+      target: TargetPort,
+      protocol: Protocol,
+    })),
+    // `depends_on` may name a service that does not exist, because Swarm ignores it.
+    dependsOn: [],
+  };
+}

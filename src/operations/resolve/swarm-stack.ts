@@ -1,0 +1,65 @@
+// The stages of a resolve that concern Swarm: checking Compose's output, and translating it.
+import type { ComposeJson, ProjectContext } from '../../core/render/project-context.ts';
+import { findSecretValues } from '../../core/render/secrets/secret-values.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
+import type { SwarmModel } from '../../core/swarm/desired.ts';
+import { checkSwarmProject } from '../../core/swarm/translate/check-project.ts';
+import { toSwarmDesired } from '../../core/swarm/translate/desired-state.ts';
+import { translateService } from '../../core/swarm/translate/service.ts';
+import { findSwarmOnlyKeys } from '../../core/swarm/translate/swarm-only-keys.ts';
+import { unescapeModel } from '../../core/swarm/translate/values.ts';
+import type { Resolution } from './resolution.ts';
+import { resolveSwarmFiles } from './swarm-files/resolve-files.ts';
+
+/** Reports the keys that do not work on the stack's runtime, and throws if one of them prevents a deploy. */
+export function checkRuntimeKeys(resolution: Resolution, text: string): void {
+  const { stack, sources } = resolution;
+  const project: ComposeJson = JSON.parse(text);
+  const findings =
+    stack.runtime === 'swarm'
+      ? checkSwarmProject(project, getProjectName(stack.name), (path) => sources.getWritten(path))
+      : findSwarmOnlyKeys(project);
+  for (const { severity, path, ...finding } of findings) {
+    const located = { ...finding, place: sources.locate(path, project) ?? stack.place };
+    if (severity === 'error') resolution.block(located);
+    // The user cannot change the template of an app.
+    else if (stack.layout.kind === 'compose') resolution.warn(located);
+  }
+  if (findings.some(({ severity }) => severity === 'error')) throw resolution.invalid();
+}
+
+/** `desired` was built from `model`, whose secret references are opened as `secretValues`. */
+export async function translateForSwarm(
+  resolution: Resolution,
+  desired: Desired,
+  model: Model,
+  { salt, secretValues }: Required<Pick<ProjectContext, 'salt' | 'secretValues'>>,
+): Promise<{ readonly desired: Desired; readonly swarm: SwarmModel }> {
+  const { sources } = resolution;
+  const escaped: ComposeJson = JSON.parse(model.text);
+  const { files, contents, ...resolved } = await resolveSwarmFiles(resolution, {
+    project: escaped,
+    environment: model.environment ?? {},
+    salt,
+    locate: (path) => sources.locate(path, escaped),
+  });
+  const project = unescapeModel(escaped);
+  const services = new Map(
+    desired.services.map(({ name }) => {
+      const inputs = resolved.services.get(name);
+      const spec = translateService(project, desired.project, name, {
+        ...inputs,
+        volumes: unescapeModel(inputs?.volumes),
+        writtenHosts: sources.getWritten(['services', name, 'extra_hosts']),
+      });
+      return [name, spec];
+    }),
+  );
+  const masking = {
+    salt,
+    secretValues: [...secretValues, ...findSecretValues(project)].filter((value) => value.length >= 4),
+    maskedValues: [...resolution.maskedValues],
+  };
+  return { desired: toSwarmDesired(desired, { project, services, files }, masking), swarm: { services, contents } };
+}
