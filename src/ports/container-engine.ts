@@ -21,6 +21,8 @@ export interface ResolveInput {
   readonly text?: string;
   /** Set if `text` is a model that `resolve` returned. */
   readonly isModel?: boolean;
+  /** Skips Compose's checks across keys, which also reject files that are valid for Swarm. */
+  readonly skipConsistency?: boolean;
   /** Override files as JSON text, applied after the others. */
   readonly overrides?: readonly string[];
   readonly profiles: readonly string[];

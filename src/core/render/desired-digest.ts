@@ -24,7 +24,8 @@ export function digestDesired({
   networks,
   volumes,
   owners,
-}: Pick<Desired, 'project' | 'services' | 'networks' | 'volumes' | 'owners'>): Pick<
+  swarm,
+}: Pick<Desired, 'project' | 'services' | 'networks' | 'volumes' | 'owners' | 'swarm'>): Pick<
   Desired,
   'digest' | 'digestUnscaled'
 > {
@@ -44,6 +45,7 @@ export function digestDesired({
         networks.map(withFormerHash),
         volumes.map(withFormerHash),
         owners,
+        ...(swarm ? [swarm.networks, swarm.files] : []),
       ]),
     );
   return { digest: digest(true), digestUnscaled: digest(false) };

@@ -50,7 +50,13 @@ function readResources(service: ComposeJson): Resources {
 
 export const MAX_FIELD_LENGTH = 400;
 
-const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i;
+export const SECRET_NAME = /pass|secret|token|key|credential|auth|private|dsn|_url$|^url$/i;
+
+/** Whether the text holds a secret reference, a URL with a password, or one of `secretValues`. */
+export const mayBeSecret = (text: string, secretValues: readonly string[]): boolean =>
+  findTokens(text).length > 0 ||
+  /:\/\/[^/\s]*:[^/\s]*@/.test(text) ||
+  secretValues.some((value) => text.includes(value));
 
 /**
  * Flattens a service to `path → value`, so that a plan can show which key changed. Possible secrets become salted
@@ -72,13 +78,7 @@ export function flattenService(
       return;
     }
     const text = String(value);
-    fields[path] =
-      secret ||
-      findTokens(text).length > 0 ||
-      /:\/\/[^/\s]*:[^/\s]*@/.test(text) ||
-      secretValues.some((value) => text.includes(value))
-        ? mask(text)
-        : text.slice(0, MAX_FIELD_LENGTH);
+    fields[path] = secret || mayBeSecret(text, secretValues) ? mask(text) : text.slice(0, MAX_FIELD_LENGTH);
   };
   const { depends_on: _order, profiles: _profiles, pull_policy: _pull, scale: _scale, ...rest } = service;
   walk(rest, '', false);

@@ -1,7 +1,7 @@
 // Replaces the values in a service spec that may be secrets with salted digests.
 import { digestParts } from '../render/content-digests.ts';
 import { mayBeSecret, SECRET_NAME } from '../render/desired.ts';
-import { findWholeWords } from '../render/secrets/private-values.ts';
+import { buildWordPattern } from '../render/secrets/private-values.ts';
 import { NAMESPACE_LABEL, type ServiceSpec } from './objects.ts';
 
 export interface Masking {
@@ -34,7 +34,7 @@ const mapValues = (object: object, change: (key: string, value: unknown) => unkn
   Object.fromEntries(Object.entries(object).map(([key, value]) => [key, change(key, value)]));
 
 export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }: Masking): ServiceSpec {
-  const words = findWholeWords(maskedValues);
+  const words = buildWordPattern(maskedValues);
   // A value that only looks like a mask is masked too, so that every mask in the result is a real one.
   const mask = (text: string, isSecret = false): string =>
     isSecret || mayBeSecret(text, secretValues) || PASSWORD_OPTION.test(text) || words?.test(text) || MASK.test(text)

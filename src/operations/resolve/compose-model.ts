@@ -18,6 +18,7 @@ import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
 import { MODEL_REWRITES } from './stages.ts';
+import { checkRuntimeKeys } from './swarm-stack.ts';
 
 /** Returns the final model, with the paths of the project folder and with secret references still as tokens. */
 export async function buildModel(
@@ -58,6 +59,7 @@ async function runCompose(
     profiles: layout.kind === 'compose' ? layout.profiles : [],
     overrides: declaration.overrides,
     environment: declaration.environment,
+    ...(stack.runtime === 'swarm' ? { skipConsistency: true } : {}),
     ...(signal ? { signal } : {}),
   };
   let output = await deps.engine.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
@@ -83,6 +85,7 @@ async function runCompose(
 
   const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
   await checkServices(resolution, unlabeled);
+  checkRuntimeKeys(resolution, unlabeled);
   await checkUsedPaths(resolution, unlabeled);
   const labels = buildLabelOverride({ ...context, ...resolution.contextFields }, unlabeled);
   if (labels !== null) output = await deps.engine.resolve({ ...input, overrides: [...input.overrides, labels] });

@@ -36,19 +36,3 @@ export function renderDeclaration(stack: LoadedStack, snapshot: FleetSnapshot): 
     extensions: stack.extensions,
   };
 }
-
-/** A stack meant for Swarm must not start as a Compose project. */
-export function assertComposeRuntime({ name, runtime, place }: LoadedStack): void {
-  if (runtime === 'compose') return;
-  throw new InvalidStack([
-    {
-      severity: 'error',
-      code: 'SPEC_INVALID',
-      summary: `\`runtime: ${runtime}\` is not supported by this version`,
-      detail: 'expected `runtime: compose`',
-      help: 'remove `runtime`',
-      place,
-      stack: name,
-    },
-  ]);
-}

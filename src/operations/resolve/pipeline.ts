@@ -24,6 +24,7 @@ import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
 import { checkSecretsOfOtherNodes } from './secrets-of-other-nodes.ts';
+import { translateForSwarm } from './swarm-stack.ts';
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -76,6 +77,15 @@ export async function runPipeline(
     { ...context, environment: openVariables(context.environment), secretValues: opened },
     text,
   );
+  // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
+  const supplied = Object.entries(injected).flatMap(([name, value]) =>
+    value === '' ? [] : [[name, String(value).replaceAll('$$', '$')]],
+  );
+  const model = { text, environment: openVariables({ ...Object.fromEntries(supplied), ...declaration.environment }) };
+  const translated =
+    stack.runtime === 'swarm'
+      ? await translateForSwarm(resolution, unmasked, model, { salt: identity.salt, secretValues: opened })
+      : null;
   const fingerprints = Object.fromEntries(resolution.fingerprints);
   const versionlessDigest = digestParts(
     versionlessInputDigest,
@@ -83,19 +93,15 @@ export async function runPipeline(
   );
   const desired = carryDigests(
     {
-      ...maskFields(unmasked, [...resolution.maskedValues], identity.salt),
+      ...maskFields(translated?.desired ?? unmasked, [...resolution.maskedValues], identity.salt),
       ...resolution.desiredFields,
       versionlessDigest,
     },
     [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)].flatMap((before) => before ?? []),
   );
-  // `up` runs in the project folder, which has no host or decrypted env file, so it needs the variables that secrets and configs name.
-  const supplied = Object.entries(injected).flatMap(([name, value]) =>
-    value === '' ? [] : [[name, String(value).replaceAll('$$', '$')]],
-  );
   const mintsSecrets = secrets.some(({ policy }) => policy !== null);
   return {
-    model: { text, environment: openVariables({ ...Object.fromEntries(supplied), ...declaration.environment }) },
+    model: translated ? { ...model, swarm: translated.swarm } : model,
     result: {
       desired,
       unminted,

@@ -11,6 +11,7 @@ import type { HostFileStat, StatOptions } from '../../ports/host-files.ts';
 import type { HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { ComposeSources } from './compose-sources.ts';
 import { UNREADABLE } from './host-watch.ts';
 import { TrackedFiles } from './inputs/tracked-files.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
@@ -37,6 +38,8 @@ export class Resolution implements ResolveRequest {
   readonly signal: AbortSignal | undefined;
   readonly treeDir: string;
   readonly tracked: TrackedFiles;
+  /** Filled while the inputs are staged. */
+  readonly sources = new ComposeSources();
   /** Host path → fingerprint, or null if it was absent. The cache rechecks each before it reuses the result. */
   readonly fingerprints = new Map<string, string | null>();
   /** The host files that the stack uses, by absolute path. */

@@ -8,7 +8,6 @@ import type { Dependencies } from '../dependencies.ts';
 import { recordCreated } from '../runtime/created-records.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ResolveCache, type ResolveResult } from './cache.ts';
-import { assertComposeRuntime } from './declaration.ts';
 import { HostWatch } from './host-watch.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { runPipeline } from './pipeline.ts';
@@ -50,7 +49,6 @@ export class Resolver {
     signal?: AbortSignal,
     { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions = {},
   ): Promise<Resolved> {
-    assertComposeRuntime(stack);
     if (this.#composeVersion === '') {
       // An unreachable or unsupported engine is reported before any stack is resolved for it. The stack of another node
       // needs only Compose, so it can be validated on a host without an engine.

@@ -212,6 +212,7 @@ export function openCompose(options: {
                 ...envFiles.flatMap((file) => ['--env-file', file]),
                 ...listProfiles(input).flatMap((profile) => ['--profile', profile]),
                 'config',
+                ...(input.skipConsistency ? ['--no-consistency'] : []),
                 '--format',
                 format,
               ],

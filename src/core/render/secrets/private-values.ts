@@ -42,13 +42,19 @@ export function listSecretForms(value: string): string[] {
 }
 
 const FREE_TEXT_FIELD =
-  /^(?:environment|build\.args|labels|annotations|command|entrypoint|healthcheck\.test|logging\.options|post_start|pre_stop)\./;
+  /^(?:environment|build\.args|(?:deploy\.)?labels|annotations|command|entrypoint|healthcheck\.test|logging\.options|post_start|pre_stop)\./;
+
+/** A pattern that finds any of `values` as a whole word, or null if there are none. */
+export function buildWordPattern(values: readonly string[]): RegExp | null {
+  if (values.length === 0) return null;
+  const alternatives = values.map((value) => value.replace(/\W/g, '\\$&'));
+  return new RegExp(`(?<!\\w)(?:${alternatives.join('|')})(?!\\w)`);
+}
 
 /** Replaces the fields that hold one of `values` as a whole word with salted digests. */
 export function maskFields(desired: Desired, values: readonly string[], salt: string): Desired {
-  if (values.length === 0) return desired;
-  const alternatives = values.map((value) => value.replaceAll('$', '$$$$').replace(/\W/g, '\\$&'));
-  const pattern = new RegExp(`(?<!\\w)(?:${alternatives.join('|')})(?!\\w)`);
+  const pattern = buildWordPattern(values.map((value) => value.replaceAll('$', '$$$$')));
+  if (pattern === null) return desired;
   const mask = ([path, text]: [string, string]): [string, string] =>
     FREE_TEXT_FIELD.test(path) && pattern.test(text)
       ? [path, `~${createHash('sha256').update(`${salt}\0${text}\0`).digest('hex').slice(0, 12)}`]

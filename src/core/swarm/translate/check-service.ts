@@ -24,7 +24,12 @@ interface Report {
   ignored(path: Path, problem: string, help: string): void;
 }
 
-export function checkService(project: ComposeJson, namespace: string, key: string, getWritten: GetWritten): KeyFinding[] {
+export function checkService(
+  project: ComposeJson,
+  namespace: string,
+  key: string,
+  getWritten: GetWritten,
+): KeyFinding[] {
   const findings: KeyFinding[] = [];
   const add = (severity: KeyFinding['severity'], code: string) => (path: Path, problem: string, help: string) =>
     findings.push({ severity, code, summary: `service ${key} ${problem}`, help, path: ['services', key, ...path] });

@@ -88,7 +88,10 @@ const SERVICE: KeyTable = {
   ...ignore('depends_on', 'Swarm starts all services at once: let the service retry, or use a hook'),
   ...ignore('links external_links', 'services on one network reach each other by name: use network aliases'),
   ...ignore('expose', 'remove it: services on one network reach all ports of each other'),
-  ...ignore('network_mode', 'the service joins its `networks` instead; for the host, use an external network named `host`'),
+  ...ignore(
+    'network_mode',
+    'the service joins its `networks` instead; for the host, use an external network named `host`',
+  ),
   ...ignore('privileged', 'the service runs unprivileged: grant what it needs with `cap_add`'),
   ...ignore('devices', `the service gets no device: ${GPU_HELP}`),
   ...ignore('tmpfs', 'add a mount with `type: tmpfs` to `volumes`'),

@@ -15,8 +15,8 @@ export function findSwarmOnlyKeys(project: ComposeJson): KeyFinding[] {
     if (deploy.mode && deploy.mode !== 'replicated') keys.push('mode');
     paths.push(...keys.map((key) => ['services', name, 'deploy', key]));
   }
+  // Containers can join an attachable overlay network.
   for (const [name, network] of Object.entries<ComposeJson>(project.networks ?? {}))
-    // Containers can join an attachable overlay network.
     if (network?.driver === 'overlay' && !network.external && !network.attachable)
       paths.push(['networks', name, 'driver']);
   for (const section of ['configs', 'secrets'])

@@ -44,6 +44,9 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** One of the definitions that Compose merges into a service. */
 interface ServicePart extends Scope {
+  readonly document: Parsed;
+  /** The name in `document`, which differs for a service that is extended. */
+  readonly name: string;
   readonly fields: Fields;
   readonly place: (...path: Path) => Place;
 }
@@ -142,13 +145,15 @@ class InputWalker {
   async #visitProject(documents: readonly Parsed[], scope: Scope, ancestors: readonly string[]): Promise<void> {
     for (const document of documents) {
       const { include, services, volumes } = asMap(document.value);
+      this.#resolution.sources.addDocument(document);
       for (const [index, item] of asList(include).entries())
         await this.#visitInclude(expandShort(item, 'path'), document.place(['include', index]), scope, ancestors);
-      for (const name of Object.keys(asMap(services)))
-        this.#services.set(name, [
-          ...(this.#services.get(name) ?? []),
-          ...(await this.#listParts(document, name, scope, new Set())),
-        ]);
+      for (const name of Object.keys(asMap(services))) {
+        const parts = await this.#listParts(document, name, scope, new Set());
+        this.#services.set(name, [...(this.#services.get(name) ?? []), ...parts]);
+        for (const parent of parts.slice(0, -1).reverse())
+          this.#resolution.sources.addParent(name, parent.document, parent.name);
+      }
       for (const [key, volume] of Object.entries(asMap(volumes)))
         this.#traceSource(
           trace(asMap(asMap(volume).driver_opts).device, scope),
@@ -190,7 +195,7 @@ class InputWalker {
       for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
         inherited.push(...(await this.#listParts(parent, expand(service, scope), parentScope, visited)));
     }
-    return [...inherited, { ...scope, fields, place }];
+    return [...inherited, { ...scope, document, name, fields, place }];
   }
 
   async #stageEnvFiles(part: ServicePart): Promise<void> {

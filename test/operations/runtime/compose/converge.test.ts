@@ -37,18 +37,6 @@ describe('one apply', () => {
     return hasParent && inner.state === 'running' && outer.state === 'running' && inner.startOrder > outer.startOrder;
   }
 
-  it('refuses a Swarm stack', async () => {
-    const line = 'runtime: swarm';
-    sim = new SimEnvironment();
-    sim.source.push({
-      [FILE]: `services: { web: { ${image} } }`,
-      'stacks/shop/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\n${line}\n`,
-    });
-    expect(await sim.evaluate()).toMatchObject([
-      { kind: 'invalid', diagnostics: [{ summary: expect.stringContaining(line) }] },
-    ]);
-  });
-
   it('rolls back immediately with `onFailure: rollback`, and still fails', async () => {
     await deployed(`services: { web: { ${image} } }`);
     sim.source.push({
