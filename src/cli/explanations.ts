@@ -67,6 +67,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   STACK_AMBIGUOUS: 'a folder has several Compose files, and none of them takes precedence',
   STACK_EMPTY: 'a stack has neither an app nor a Compose file in its folder',
   SWARM_FILE_INVALID: 'the content of a Swarm config or secret is empty, too large or not a file',
+  SWARM_ENV_FILE_LITERAL: 'an `env_file` of a Swarm stack is read literally, and Compose would read other values',
   SWARM_FILE_ON_COMPOSE: 'a Compose file has keys that only Swarm uses, but its stack lacks `runtime: swarm`',
   SWARM_KEY_IGNORED: 'a Compose key has no effect on Swarm; the stack is deployed without it',
   SWARM_KEY_UNSUPPORTED: 'a Compose key or a stack setting cannot work on Swarm',

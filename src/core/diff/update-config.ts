@@ -109,6 +109,7 @@ const listDeclaredAnonymousMounts = ({ fields }: DesiredService): readonly strin
 
 /** Lists the settings of the service that are not honoured, each with the reason. */
 export function listUpdateWarnings(desired: Desired, service: DesiredService, seen = NOTHING_OBSERVED): string[] {
+  if (desired.swarm) return [];
   const read = (key: string): string | undefined => service.fields[`${PREFIX}${key}`];
   const config = readUpdateConfig(service);
   const obstacle = config && findObstacle(desired, service, config, seen);

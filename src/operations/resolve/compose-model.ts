@@ -14,6 +14,7 @@ import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
+import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
@@ -50,6 +51,7 @@ async function runCompose(
 ): Promise<string> {
   const { deps, stack, variant, treeDir, signal } = resolution;
   const { layout } = stack;
+  const { literalEnvFiles } = declaration;
   let input: ResolveInput & Required<Pick<ResolveInput, 'overrides'>> = {
     project: context.project,
     directory: scratch.project,
@@ -57,7 +59,10 @@ async function runCompose(
     ...(declaration.envFiles ? { envFiles: declaration.envFiles.map((file) => join(scratch.tree, file)) } : {}),
     ...(declaration.text === null ? {} : { text: declaration.text }),
     profiles: layout.kind === 'compose' ? layout.profiles : [],
-    overrides: declaration.overrides,
+    overrides: [
+      ...declaration.overrides,
+      ...(literalEnvFiles.size > 0 ? [buildEnvFileOverride(literalEnvFiles, scratch.tree)] : []),
+    ],
     environment: declaration.environment,
     ...(stack.runtime === 'swarm' ? { skipConsistency: true } : {}),
     ...(signal ? { signal } : {}),

@@ -23,8 +23,7 @@ export function checkRuntimeKeys(resolution: Resolution, text: string): void {
   for (const { severity, path, ...finding } of findings) {
     const located = { ...finding, place: sources.locate(path, project) ?? stack.place };
     if (severity === 'error') resolution.block(located);
-    // The user cannot change the template of an app.
-    else if (stack.layout.kind === 'compose') resolution.warn(located);
+    else resolution.warn(located);
   }
   if (findings.some(({ severity }) => severity === 'error')) throw resolution.invalid();
 }
@@ -37,6 +36,12 @@ export async function translateForSwarm(
   { salt, secretValues }: Required<Pick<ProjectContext, 'salt' | 'secretValues'>>,
 ): Promise<{ readonly desired: Desired; readonly swarm: SwarmModel }> {
   const { sources } = resolution;
+  for (const { volume } of desired.owners)
+    resolution.block({
+      code: 'SWARM_KEY_UNSUPPORTED',
+      summary: `the app sets the owner of volume ${volume}, but Swarm creates a volume only when it starts a task`,
+      help: 'remove the mode and owner from the mount and set them in the image, or use `runtime: compose`',
+    });
   const escaped: ComposeJson = JSON.parse(model.text);
   const { files, contents, ...resolved } = await resolveSwarmFiles(resolution, {
     project: escaped,

@@ -13,6 +13,7 @@ export interface ProjectInput {
   /** The Compose files in merge order. */
   readonly texts: readonly { readonly name: string; readonly text: string }[];
   readonly profiles: readonly string[];
+  readonly skipConsistency?: boolean | undefined;
   readonly variables: Readonly<Record<string, string>>;
   /** Reads an env_file, or returns null if it does not exist. */
   readonly readFile: (path: string) => string | null;
@@ -109,7 +110,8 @@ export function resolveProject(input: ProjectInput): string {
       profiles.some((profile) => input.profiles.includes(profile) || input.profiles.includes('*'));
     if (isActive) services[name] = finishService(everyService[name], name);
   }
-  for (const [name, service] of Object.entries(services)) checkService(service, name, services, merged);
+  if (!input.skipConsistency)
+    for (const [name, service] of Object.entries(services)) checkService(service, name, services, merged);
 
   const used = usedKeys(services);
   const resources = (kind: string, finish: (value: Tree, key: string) => Tree): Tree =>
@@ -307,6 +309,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
       resources: service['deploy'].resources ?? {},
       placement: service['deploy'].placement ?? {},
     };
+    if (deploy.labels !== undefined) deploy.labels = sorted(asMap(deploy.labels));
     for (const part of Object.values<Tree>(deploy.resources)) {
       if (part['memory'] !== undefined) part['memory'] = String(parseComposeBytes(part['memory']));
       if (part['cpus'] !== undefined) part['cpus'] = Number(part['cpus']);

@@ -250,6 +250,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             directory: input.directory,
             texts: [...texts, ...overrides],
             profiles: input.profiles,
+            skipConsistency: input.skipConsistency,
             variables: {
               ...readEnvFile(dotEnv),
               COMPOSE_PROJECT_NAME: input.project,

@@ -81,7 +81,7 @@ export function buildAppStack(
   diagnostics.push(
     ...checkPlugs(app.name, spec, document),
     ...checkHookActions(doc.hooks, new Set(entry.jobs.keys()), entry.jobs, document),
-    ...checkSettings(doc, document),
+    ...checkSettings(doc, document, settings.runtime),
   );
   const hooks: Record<string, readonly unknown[]> = {};
   for (const phase of PHASES) {

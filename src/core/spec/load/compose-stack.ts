@@ -51,7 +51,7 @@ export function buildComposeStack(
   if (document && doc)
     diagnostics.push(
       ...checkHookActions(doc.hooks, new Set(declaration.jobs.map(getJobName)), jobs, document, project.services),
-      ...checkSettings(doc, document),
+      ...checkSettings(doc, document, settings.runtime),
       ...checkAgainstProject(ctx, doc, document, project),
     );
   const vars = { ...project.environment, ...ctx.mergeVars(node, document) };

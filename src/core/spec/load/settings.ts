@@ -9,6 +9,7 @@ import type { Fleet } from '../kinds/fleet.ts';
 import type { Stack } from '../kinds/stack.ts';
 import type { LoadedStack } from '../loaded.ts';
 import type { Checked } from '../validate/check-document.ts';
+import { checkSwarmSettings } from './swarm-settings.ts';
 
 /** Raise this when the same input is read differently. */
 const DIGEST_VERSION = 1;
@@ -66,8 +67,8 @@ export function resolveSettings(
 }
 
 /** Checks what the schema cannot express. */
-export function checkSettings(doc: Stack, checked: Checked<'Stack'>): Diagnostic[] {
-  const diagnostics: Diagnostic[] = [];
+export function checkSettings(doc: Stack, checked: Checked<'Stack'>, runtime: LoadedStack['runtime']): Diagnostic[] {
+  const diagnostics = runtime === 'swarm' ? checkSwarmSettings(doc, checked) : [];
   for (const [index, window] of (doc.windows ?? []).entries())
     diagnostics.push(...checkTimezone(window.timezone, checked.place(['windows', index, 'timezone'])));
   diagnostics.push(...checkImageSchedule(doc.imageUpdates?.schedule, checked.place(['imageUpdates', 'schedule'])));

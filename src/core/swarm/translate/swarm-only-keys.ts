@@ -4,8 +4,8 @@ import type { Path } from '../../spec/yaml.ts';
 import { describeKey, type KeyFinding } from './check-project.ts';
 import { isEmpty } from './values.ts';
 
-/** `update_config` is missing, because Windlass applies it to Compose projects too. */
-const DEPLOY_KEYS = ['placement', 'labels', 'endpoint_mode', 'rollback_config'];
+/** Windlass applies `update_config` to Compose projects too, and reports `rollback_config` together with it. */
+const DEPLOY_KEYS = ['placement', 'labels', 'endpoint_mode'];
 
 /** For a stack with `runtime: compose`. */
 export function findSwarmOnlyKeys(project: ComposeJson): KeyFinding[] {

@@ -15,6 +15,7 @@ import { isBelow } from '../../../core/spec/repository-path.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
+import { listAmbiguousVariables } from './literal-env-files.ts';
 import { stageSealed } from './sealed-inputs.ts';
 
 const MAX_HOST_FILE_BYTES = 1024 * 1024;
@@ -25,6 +26,8 @@ export interface FileReference {
   readonly place: Place;
   readonly isOptional?: boolean;
   readonly isRaw?: boolean;
+  /** Reads a plaintext file raw, as `docker stack deploy` does. */
+  readonly prefersRaw?: boolean;
   /** For an absolute path: the repository path of the copy that Compose is given. Without one, Compose reads the original. */
   readonly copyTo?: string;
 }
@@ -34,6 +37,13 @@ interface InputFile {
   readonly isOnHost: boolean;
   /** Where Compose finds it in the scratch copy; null if Compose reads it from the host. */
   readonly stagedPath: string | null;
+}
+
+interface EnvFile {
+  readonly values: ReadonlyMap<string, string>;
+  readonly isOnHost: boolean;
+  /** The variables that have another value because of `prefersRaw`. */
+  readonly literalVariables: readonly string[];
 }
 
 /** Null if the file does not exist. Compose reports that for a file that it requires. */
@@ -108,7 +118,7 @@ export async function readEnvFile(
   resolution: Resolution,
   reference: FileReference,
   lookup: Lookup,
-): Promise<{ readonly values: ReadonlyMap<string, string>; readonly isOnHost: boolean } | null> {
+): Promise<EnvFile | null> {
   const file = await readInputFile(resolution, reference, 'env');
   if (file === null) return null;
   let decoded: Uint8Array | null = null;
@@ -124,9 +134,10 @@ export async function readEnvFile(
     resolution.staged.set(file.stagedPath, decoded);
   }
   const text = new TextDecoder().decode(decoded ?? file.bytes);
-  const values = reference.isRaw ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
+  const literalVariables = reference.prefersRaw && decoded === null ? listAmbiguousVariables(text) : [];
+  const values = reference.isRaw || literalVariables.length > 0 ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
   if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
-  return { values, isOnHost: file.isOnHost };
+  return { values, isOnHost: file.isOnHost, literalVariables };
 }
 
 function hideValues(resolution: Resolution, path: string, text: string, values: ReadonlyMap<string, string>): void {

@@ -15,6 +15,7 @@ import type { Declaration } from '../declaration.ts';
 import { getProjectPath } from '../paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { type FileReference, readEnvFile, readInputFile } from './input-files.ts';
+import { warnAboutLiteralValues } from './literal-env-files.ts';
 import { redirectEnvFile } from './sealed-inputs.ts';
 
 const MAX_COMPOSE_FILES = 1_000;
@@ -32,6 +33,8 @@ export interface StagedInputs {
   /** Repository paths for `--env-file`; undefined to let Compose read `.env`. */
   readonly envFiles: readonly string[] | undefined;
   readonly unsetMounts: readonly UnsetMount[];
+  /** All env files of each Swarm service that has one which Compose must be told to read literally. */
+  readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
 }
 
 interface Scope {
@@ -68,6 +71,7 @@ class InputWalker {
   readonly #documents = new Map<string, readonly Parsed[]>();
   readonly #services = new Map<string, ServicePart[]>();
   readonly #unsetMounts: UnsetMount[] = [];
+  readonly #literalEnvFiles = new Map<string, readonly FileReference[]>();
   #visits = 0;
 
   constructor(resolution: Resolution) {
@@ -97,14 +101,22 @@ class InputWalker {
     const profiles = layout?.profiles.length
       ? layout.profiles
       : withoutUnset(lookup('COMPOSE_PROFILES') ?? '').split(/\s*,\s*/);
-    for (const parts of this.#services.values())
+    for (const [name, parts] of this.#services) {
+      let references: readonly FileReference[] = [];
       for (const part of parts) {
         await this.#stageLabelFiles(part);
         if (!isActive(parts, profiles)) continue;
         this.#traceMounts(part);
-        await this.#stageEnvFiles(part);
+        const isReset = 'env_file' in part.fields && asList(part.fields.env_file).length === 0;
+        references = isReset ? [] : [...references, ...(await this.#stageEnvFiles(part))];
       }
-    return { envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path), unsetMounts: this.#unsetMounts };
+      if (references.some(({ prefersRaw, isRaw }) => prefersRaw && isRaw)) this.#literalEnvFiles.set(name, references);
+    }
+    return {
+      envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path),
+      unsetMounts: this.#unsetMounts,
+      literalEnvFiles: this.#literalEnvFiles,
+    };
   }
 
   /** Later files override earlier ones, and `parent` overrides them all. */
@@ -198,7 +210,8 @@ class InputWalker {
     return [...inherited, { ...scope, document, name, fields, place }];
   }
 
-  async #stageEnvFiles(part: ServicePart): Promise<void> {
+  async #stageEnvFiles(part: ServicePart): Promise<readonly FileReference[]> {
+    const references: FileReference[] = [];
     const values = new Map<string, string>();
     for (const [index, item] of asList(part.fields.env_file).entries()) {
       const { path, required, format } = expandShort(item, 'path');
@@ -209,10 +222,16 @@ class InputWalker {
         place,
         isOptional: expand(required, part) === 'false',
         isRaw: format === 'raw',
+        // The long syntax is Compose's own, so it keeps Compose's rules.
+        prefersRaw: this.#resolution.stack.runtime === 'swarm' && typeof item === 'string',
       };
       const file = await readEnvFile(this.#resolution, reference, (name) => part.lookup(name) ?? values.get(name));
       for (const [name, value] of file?.values ?? []) values.set(name, value);
+      const isLiteral = file !== null && file.literalVariables.length > 0;
+      if (isLiteral) warnAboutLiteralValues(this.#resolution, reference, file.literalVariables);
+      references.push(isLiteral ? { ...reference, isRaw: true } : reference);
     }
+    return references;
   }
 
   async #stageLabelFiles(part: ServicePart): Promise<void> {
