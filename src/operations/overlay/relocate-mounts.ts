@@ -31,7 +31,9 @@ const locationsByResolution = new WeakMap<Resolution, ReadonlyMap<string, string
 
 /** A source that leaves the repository must be spelled `TREE/../path` in `model`. */
 export async function relocateMounts(resolution: Resolution, model: string): Promise<string> {
-  const { treeDir } = resolution;
+  const { treeDir, stack } = resolution;
+  // A Swarm stack mounts nothing in place: the overlay's files are sent to the cluster.
+  if (stack.runtime === 'swarm') return model;
   const locations = locationsByResolution.get(resolution) ?? (await planLocations(resolution, model));
   locationsByResolution.set(resolution, locations);
   if (locations.size === 0) return model;

@@ -15,7 +15,11 @@ export async function checkUsedPaths(resolution: Resolution, model: string): Pro
   for (const used of listUsedPaths(model)) {
     const written = pathWithin(treeDir, used.path);
     if (written !== null) await checkRepositoryPath(resolution, used, (await tracked.followLinks(written)) ?? written);
-    else if (isFileUse(used) && pathWithin(getStacksDir(deps.settings.stateDir), used.path) === null)
+    else if (
+      isFileUse(used) &&
+      !isSwarm(resolution) &&
+      pathWithin(getStacksDir(deps.settings.stateDir), used.path) === null
+    )
       await checkHostFile(resolution, used);
   }
 }
@@ -35,6 +39,8 @@ export function refuseEscapingBuilds(resolution: Resolution, output: string, scr
       });
 }
 
+/** swarm-files/ has its own checks for the files that a Swarm stack uses. */
+const isSwarm = ({ stack }: Resolution): boolean => stack.runtime === 'swarm';
 const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind === 'config';
 
 async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
@@ -51,7 +57,7 @@ async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path:
     const inGit = snapshot.listing.entries.filter((entry) => isBelow(entry.path, path));
     if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
     const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));
-    if (used.kind === 'bind' && (isEmpty || (used.isWritable && !tracked.get(path))))
+    if (used.kind === 'bind' && !isSwarm(resolution) && (isEmpty || (used.isWritable && !tracked.get(path))))
       resolution.warn({
         code: 'MOUNT_NOT_SHARED',
         summary: `${used.user} mounts this stack's own copy of ${path || 'the repository'}`,
@@ -60,7 +66,7 @@ async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path:
       });
   }
   // The operator may have put the file into the project folder.
-  if (isFileUse(used) && files.length === 0 && (await resolution.statHost(used.path)) === null)
+  if (isFileUse(used) && !isSwarm(resolution) && files.length === 0 && (await resolution.statHost(used.path)) === null)
     resolution.block({
       code: 'REFERENCE_MISSING',
       summary: `${used.user} needs ${path}, which is not in git${deps.hostFiles.overlay === null ? '' : ' or the overlay'}`,

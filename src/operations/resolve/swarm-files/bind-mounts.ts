@@ -6,10 +6,11 @@ import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
 import type { FileTarget } from '../../../core/swarm/objects.ts';
+import { findLocalData } from '../../overlay/local-data.ts';
 import { pathWithin } from '../paths.ts';
 import type { Resolution } from '../resolution.ts';
 import type { FileSet } from './file-set.ts';
-import { type FileContent, readHostFile, readTrackedFile } from './read-content.ts';
+import { type FileContent, findOverlayFile, readHostFile, readTrackedFile } from './read-content.ts';
 
 const MAX_FOLDER_FILES = 100;
 /** Empty files that only make git keep a folder. */
@@ -41,27 +42,24 @@ interface ConvertedBind {
 const REFUSED: ConvertedBind = { files: [], volumes: [] };
 
 export async function convertBind(context: BindContext, volume: ComposeJson): Promise<ConvertedBind> {
-  const { tracked, treeDir, desiredFields } = context.resolution;
-  const source = posix.resolve(unescapeDollars(volume.source));
-  const target = posix.resolve('/', unescapeDollars(volume.target));
-  const { overlay } = desiredFields;
-  const inOverlay = overlay?.paths.find((path) => posix.resolve(overlay.directory, path) === source);
-  const written = inOverlay ?? pathWithin(treeDir, source);
+  const { resolution } = context;
+  const { tracked, treeDir } = resolution;
+  const written = pathWithin(treeDir, unescapeDollars(volume.source));
   if (written === null) return { files: [], volumes: [volume] };
 
+  const target = posix.resolve('/', unescapeDollars(volume.target));
   const shown = written || 'the repository';
   const path = (await tracked.followLinks(written)) ?? written;
   const entries = tracked.list(path);
-  if (inOverlay === undefined && entries.length === 0)
+  const overlayFile = entries.length === 0 ? await findOverlayFile(resolution, written) : null;
+  if (entries.length === 0 && overlayFile === null)
     return refuse(context, `${shown}, which is not in git`, `commit it and mount it with \`:ro\`; ${DATA_HELP}`);
   if (!volume.read_only)
     return refuse(context, `${shown} writable`, `add \`:ro\` if the service only reads it; ${DATA_HELP}`);
 
-  if (inOverlay !== undefined) {
-    if ((await context.resolution.statHost(source, { isControllers: true }))?.kind !== 'file')
-      return refuse(context, `the folder ${shown} from the overlay`, `mount its files one by one; ${DATA_HELP}`);
-    const content = await readHostFile(context.resolution, source, { ...context, kind: 'secret' });
-    const isExecutable = await isExecutableOnHost(context.resolution, source);
+  if (overlayFile !== null) {
+    const content = await readHostFile(resolution, overlayFile, { ...context, kind: 'secret' }, written);
+    const isExecutable = await isExecutableOnHost(resolution, overlayFile);
     return { files: mountFile(context, written, target, content, isExecutable), volumes: [] };
   }
   const entry = tracked.get(path);
@@ -73,6 +71,7 @@ export async function convertBind(context: BindContext, volume: ComposeJson): Pr
       `${shown}, which has ${entries.length} files; at most ${MAX_FOLDER_FILES} can become configs`,
       'mount only the files that the service needs, or put the folder into the image',
     );
+  await warnAboutUntrackedFiles(context, path);
   return {
     files: await mountFolder(context, path, entries, target),
     // A bind mount hides what the image has in that folder. Configs alone would leave it visible.
@@ -98,6 +97,20 @@ async function mountFolder(
     else refuse(context, `${path}, a link that leads to no file in git`, 'replace the link with the files');
   }
   return mounted;
+}
+
+async function warnAboutUntrackedFiles({ resolution, service, place }: BindContext, path: string): Promise<void> {
+  const { deps, stack } = resolution;
+  const { overlay } = deps.hostFiles;
+  if (overlay === null) return;
+  const location = posix.join(overlay, path);
+  if ((await findLocalData(deps, { path, isWritable: false, location, files: stack.files })).length === 0) return;
+  resolution.warn({
+    code: 'MOUNT_NOT_SHARED',
+    summary: `service ${service} gets only the committed files of ${path || 'the repository'}, but ${location} has others`,
+    help: 'commit them, or mount each of them with `:ro`',
+    place,
+  });
 }
 
 async function mountTracked(

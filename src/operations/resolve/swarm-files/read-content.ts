@@ -1,4 +1,5 @@
 // Reads the content of a config or secret from git or the controller's disk, and decrypts it in memory.
+import { resolve } from 'node:path';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
@@ -42,16 +43,33 @@ export async function readDeclaredFile(
   const target = (await tracked.followLinks(written)) ?? written;
   const entry = tracked.get(target);
   if (entry) return readTrackedFile(resolution, entry, options);
-  const isFolder = tracked.list(target).length > 0;
-  // The path checks have reported a file that exists nowhere.
-  if (isFolder || (await resolution.statHost(path)) !== null)
+  const overlayFile = await findOverlayFile(resolution, written);
+  if (overlayFile !== null) return readHostFile(resolution, overlayFile, options, written);
+  const { kind, place } = options;
+  if (tracked.list(target).length > 0)
     resolution.block({
       code: 'SWARM_FILE_INVALID',
-      summary: `a ${options.kind} must be a file in git or the overlay, and ${written} is ${isFolder ? 'a folder' : 'in neither'}`,
-      help: isFolder ? 'name one file, or mount the folder under `volumes` with `:ro`' : 'move the file to the overlay',
-      place: options.place,
+      summary: `a ${kind} must be a file, and ${written || 'the repository'} is a folder`,
+      help: 'name one file, or mount the folder under `volumes` with `:ro`',
+      place,
+    });
+  else
+    resolution.block({
+      code: 'REFERENCE_MISSING',
+      summary: `a ${kind} needs ${written}, which is not in git${resolution.deps.hostFiles.overlay === null ? '' : ' or the overlay'}`,
+      help: 'put the file into the overlay (`overlay` in windlass.yaml), or commit it, encrypted with SOPS if it is secret',
+      place,
     });
   return null;
+}
+
+/** The absolute path of the file that the overlay has for an untracked repository path; null if it has none. */
+export async function findOverlayFile(resolution: Resolution, repositoryPath: string): Promise<string | null> {
+  const { overlay } = resolution.deps.hostFiles;
+  // The overlay's copy of a tracked file may be outdated, so it is never a substitute.
+  if (overlay === null || resolution.snapshot.listing.entries.some(({ path }) => path === repositoryPath)) return null;
+  const path = resolve(overlay, repositoryPath);
+  return (await resolution.statHost(path, { isControllers: true }))?.kind === 'file' ? path : null;
 }
 
 export async function readTrackedFile(
@@ -70,6 +88,7 @@ export async function readHostFile(
   resolution: Resolution,
   path: string,
   options: ReadOptions,
+  repositoryPath: string | null = null,
 ): Promise<FileContent | null> {
   const { hostFiles } = resolution.deps;
   const { kind, place } = options;
@@ -86,7 +105,7 @@ export async function readHostFile(
       return null;
     }
     const bytes = await hostFiles.read(path, MAX_ENCRYPTED_BYTES);
-    if (!resolution.hostFiles.has(path)) resolution.hostFiles.set(path, { path, repositoryPath: null, kind });
+    if (!resolution.hostFiles.has(path)) resolution.hostFiles.set(path, { path, repositoryPath, kind });
     return await decode(resolution, path, bytes, null, options);
   } catch (error) {
     if (!(error instanceof Fault) || error.code !== 'HOST_FILE_REFUSED') throw error;

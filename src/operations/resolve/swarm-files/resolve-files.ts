@@ -8,6 +8,7 @@ import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
 import { getFilePath, type ServiceFiles, type SwarmFiles } from '../../../core/swarm/files.ts';
 import type { Labels, NamedSpec } from '../../../core/swarm/objects.ts';
 import { type Declaration, renderDeclaration } from '../declaration.ts';
+import { pathWithin } from '../paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { convertBind, type MountedFile } from './bind-mounts.ts';
 import { type FileDeclaration, FileSet } from './file-set.ts';
@@ -45,7 +46,21 @@ class FileResolver {
     const services = new Map<string, ServiceFiles>();
     for (const [name, service] of Object.entries<ComposeJson>(this.#input.project.services ?? {}))
       services.set(name, await this.#resolveService(name, service));
+    this.#refuseRepositoryDevices();
     return { files: this.#files.list(), contents: this.#files.contents, services };
+  }
+
+  #refuseRepositoryDevices(): void {
+    for (const [key, volume] of Object.entries<ComposeJson>(this.#input.project.volumes ?? {})) {
+      const path = pathWithin(this.#resolution.treeDir, unescapeDollars(String(volume?.driver_opts?.device)));
+      if (path === null) continue;
+      this.#resolution.block({
+        code: 'SWARM_MOUNT_REFUSED',
+        summary: `volume ${key} is bound to ${path || 'the repository'}, which the nodes of a Swarm do not have`,
+        help: 'use an absolute path that exists on the nodes, or remove `driver_opts`',
+        place: this.#locate('volumes', key, 'driver_opts', 'device'),
+      });
+    }
   }
 
   #locate(...path: Path): Place {
