@@ -61,6 +61,11 @@ export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, 
       `Found ${plural(stacks.length, 'stack')}`,
       stacks.map(({ name, files, document }) => [name, files.join(', ') || (document ?? '')]),
     ),
+    ...formatSection(
+      'Swarm stacks',
+      stacks.flatMap(({ name, swarm }) => (swarm ? [[name, swarm] as const] : [])),
+      'a running stack is adopted only if its `name` is the one that `docker stack ls` shows; under another name, a second copy starts',
+    ),
     ...formatNodes(nodes),
     ...formatSection(
       'Left out',
@@ -89,9 +94,13 @@ export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, 
       missing.filter(({ kind }) => kind === 'key').map(({ stack, name }) => [stack, name]),
       'set SOPS_AGE_KEY_FILE to your age key before you apply',
     ),
-    ...formatSection(
-      'Not imported from doco-cd',
-      unsupported.map(({ place, field, help }) => [formatPlace(place), field ? `${field}: ${help}` : help]),
+    ...['doco-cd', 'SwarmCD'].flatMap((name) =>
+      formatSection(
+        `Not imported from ${name}`,
+        unsupported
+          .filter(({ tool = 'doco-cd' }) => tool === name)
+          .map(({ place, field, help }) => [formatPlace(place), field ? `${field}: ${help}` : help]),
+      ),
     ),
   ].join('\n\n');
 }

@@ -10,6 +10,8 @@ import { isExample } from './find-projects.ts';
 import { type Project, type SkippedFile, toNodeName } from './project.ts';
 
 export interface UnsupportedField {
+  /** Absent for doco-cd. */
+  readonly tool?: 'SwarmCD';
   readonly place: Place;
   /** Null when the whole file or document is not imported. */
   readonly field: string | null;

@@ -18,6 +18,8 @@ import {
   needsDocument,
   readDeclaredStacks,
 } from './stack-documents.ts';
+import { importSwarmCd } from './swarm-cd.ts';
+import { findDevelopmentFiles, markSwarmProjects } from './swarm-files.ts';
 import { assignUniqueNames, type DuplicateName } from './unique-names.ts';
 
 export interface InitReport {
@@ -26,6 +28,8 @@ export interface InitReport {
     readonly files: readonly string[];
     readonly document: string | null;
     readonly suspended: string | null;
+    /** Why it counts as a Swarm stack. Absent for a Compose project. */
+    readonly swarm?: string;
   }[];
   readonly discover: readonly string[];
   /** The nodes that windlass.yaml must configure. */
@@ -60,13 +64,20 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
   const existing = readDeclaredStacks(compose);
   const usesNodes = !singleNode && !isSingleNodeFleet(compose, existing);
   const doco = importDocoCd(compose, usesNodes);
-  const imported = omitDeclared(doco.projects, existing);
-  const found = findProjects(compose, [...existing, ...imported], doco.destroyed);
+  const swarmCd = importSwarmCd(compose);
+  const unsupported = [...doco.unsupported, ...swarmCd.unsupported];
+  const errors = [...doco.errors, ...swarmCd.errors];
+  const imported = omitDeclared([...doco.projects, ...swarmCd.projects], existing);
+  const found = markSwarmProjects(
+    compose,
+    findProjects(compose, [...existing, ...imported], [...doco.destroyed, ...findDevelopmentFiles(compose)]),
+  );
+  const tool = doco.isRepositoryWide ? 'doco-cd' : swarmCd.projects.length > 0 ? 'SwarmCD' : null;
   const unplaced = [
     ...existing,
     ...imported,
     ...found.projects.map((project) =>
-      doco.isRepositoryWide ? { suspended: 'the doco-cd configuration does not deploy it', ...project } : project,
+      tool ? { suspended: `the ${tool} configuration does not deploy it`, ...project } : project,
     ),
   ];
   const layout = new NodeLayout(usesNodes ? unplaced : []);
@@ -76,7 +87,7 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
       node: project.node ?? layout.findNode(project.document ? dirname(project.document) : project.folder),
     })),
   );
-  if ([projects, found.skipped, doco.errors, doco.unsupported].every((list) => list.length === 0)) return null;
+  if ([projects, found.skipped, errors, unsupported].every((list) => list.length === 0)) return null;
 
   const { discover, documents } = placeProjects(compose, projects, layout);
   const files = new Map(
@@ -109,6 +120,7 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
           files: project.files,
           document: project.document ?? documents.get(project) ?? null,
           suspended: project.suspended ?? null,
+          ...(project.swarmSign === undefined ? {} : { swarm: project.swarmSign }),
         }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
       discover,
@@ -116,8 +128,8 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
       skipped: [...found.skipped, ...listUnseenFiles(compose).filter(({ file }) => !used.has(file))],
       duplicates,
       missing: findMissingValues(compose, projects),
-      unsupported: doco.unsupported,
-      errors: doco.errors,
+      unsupported,
+      errors,
     },
   };
 }
@@ -167,7 +179,8 @@ function placeProjects(
     if (document || owners.has(folder)) continue;
     const canWrite = folder !== 'stacks' && !isTaken(join(folder, 'stack'));
     const hasSibling =
-      project.origin === 'file' && projects.some((other) => other !== project && other.folder === folder);
+      ['file', 'swarm-cd'].includes(project.origin) &&
+      projects.some((other) => other !== project && other.folder === folder);
     if (!hasSibling && (canWrite || !needsOwnDocument(project))) owners.set(folder, project);
   }
   const markers = [...compose.paths].filter((path) => [...DEFAULT_FILES, '.env'].includes(basename(path)));

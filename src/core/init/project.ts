@@ -8,7 +8,9 @@ export interface Project {
   readonly folder: string;
   readonly files: readonly string[];
   /** `default` means that a bare `docker compose` finds the files; `file` means that it needs `-f`. */
-  readonly origin: 'stack' | 'doco-cd' | 'default' | 'file';
+  readonly origin: 'stack' | 'doco-cd' | 'swarm-cd' | 'default' | 'file';
+  /** Why it counts as a Swarm stack. Absent for a Compose project. */
+  readonly swarmSign?: string;
   /** The Stack document that already declares the project. */
   readonly document?: string;
   /** Absent means `local`. */

@@ -38,6 +38,7 @@ export function readDeclaredStacks(compose: ComposeFiles): readonly Project[] {
         document,
         vars: asMap(fields.vars),
         ...(envFiles ? { envFiles } : {}),
+        ...(fields.runtime === 'swarm' ? { swarmSign: `${document} has \`runtime: swarm\`` } : {}),
         ...(fields.suspend ? { suspended: String(asMap(fields.suspend).reason) } : {}),
       },
     ];
@@ -55,13 +56,13 @@ const usesDefaultFiles = (compose: ComposeFiles, { folder, files }: Project): bo
   !hasUntrackedSetting(compose, folder, 'COMPOSE_FILE');
 
 export function needsDocument(compose: ComposeFiles, project: Project): boolean {
-  const { name, folder, files, profiles, envFiles, vars, timeout, suspended } = project;
+  const { name, folder, files, profiles, envFiles, vars, timeout, suspended, swarmSign } = project;
   const hasVariableName = files.some((path) =>
     compose.parse(path).documents.some((document) => String(document.name).includes('$')),
   );
   const dotenv = join(folder, '.env');
   return (
-    Boolean(profiles ?? envFiles ?? vars ?? timeout ?? suspended) ||
+    Boolean(profiles ?? envFiles ?? vars ?? timeout ?? suspended ?? swarmSign) ||
     !usesDefaultFiles(compose, project) ||
     name !== compose.findProjectName(folder, files) ||
     dirname(files[0] ?? '') !== folder ||
@@ -75,6 +76,7 @@ export function formatStackDocument(compose: ComposeFiles, project: Project, pat
   const toRelative = (file: string): string => posix.relative(`/${dirname(path)}`, `/${file}`);
   return formatDocument('Stack', {
     name: project.name,
+    runtime: project.swarmSign === undefined ? undefined : 'swarm',
     node: project.node === folderNode ? undefined : project.node,
     files: isCentralDocument(path) || !usesDefaultFiles(compose, project) ? project.files.map(toRelative) : undefined,
     profiles: project.profiles,

@@ -4,7 +4,7 @@ import { basename } from '../spec/repository-path.ts';
 import { getProjectId, type Project } from './project.ts';
 
 const MAX_NAME_LENGTH = 63;
-const ORIGINS_BY_PRIORITY: readonly Project['origin'][] = ['stack', 'doco-cd', 'default', 'file'];
+const ORIGINS_BY_PRIORITY: readonly Project['origin'][] = ['stack', 'doco-cd', 'swarm-cd', 'default', 'file'];
 
 export interface DuplicateName {
   readonly name: string;

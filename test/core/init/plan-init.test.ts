@@ -1,42 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { parse } from 'yaml';
 import { chooseDiscoverGlobs } from '../../../src/core/init/discover-globs.ts';
-import { planInit } from '../../../src/core/init/plan-init.ts';
 import { matchGlobs } from '../../../src/core/spec/glob.ts';
-import { checkText } from '../../../src/core/spec/validate/check-document.ts';
 import { loadFiles } from '../spec/load-files.ts';
-
-type Files = Record<string, string>;
-const WEB = 'services:\n  web: { image: nginx }\n';
-
-function planFiles(tracked: Files, ignored: Files = {}) {
-  const disk = { ...tracked, ...ignored };
-  return planInit({
-    folderName: 'Home.Lab',
-    originUrl: 'git@example.org:team/infra.git',
-    prefix: '',
-    tracked: new Set(Object.keys(tracked)),
-    submodules: [],
-    untracked: [],
-    exists: (path) => Object.keys(disk).some((file) => file === path || file.startsWith(`${path}/`)),
-    read: (path) => disk[path] ?? { refused: 'missing' },
-  });
-}
-
-/** Also checks that the documents are valid and that a second run would change nothing. */
-function init(tracked: Files, ignored: Files = {}) {
-  const { files, report } = planFiles(tracked, ignored)!;
-  for (const [path, text] of files)
-    expect(checkText(path === 'fleet.yaml' ? 'Fleet' : 'Stack', path, text).diagnostics).toEqual([]);
-  const again = planFiles({ ...tracked, ...Object.fromEntries(files) }, ignored)!;
-  expect([...again.files]).toEqual([['fleet.yaml', files.get('fleet.yaml')]]);
-  return {
-    ...report,
-    names: report.stacks.map(({ name }) => name),
-    reasons: Object.fromEntries(report.skipped.map(({ file, reason }) => [file, reason])),
-    written: Object.fromEntries([...files].map(([path, text]) => [path, parse(text)])),
-  };
-}
+import { init, planFiles, WEB } from './plan-files.ts';
 
 describe('discovery', () => {
   it('finds nested, hidden and unusually named projects', () => {

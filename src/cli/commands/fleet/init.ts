@@ -59,7 +59,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
   for (const error of report.errors) io.log(formatDiagnostic(io.stderrPainter, error));
   if (report.errors.length > 0)
     throw new UsageError(
-      'cannot import the doco-cd configuration; nothing was written\n  help     correct it and run init again',
+      'cannot import the doco-cd or SwarmCD configuration; nothing was written\n  help     correct it and run init again',
     );
 
   const isDryRun = flags['dry-run'] === true;
