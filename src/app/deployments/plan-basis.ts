@@ -61,7 +61,7 @@ export function findStaleParts({ basis }: { readonly basis?: unknown }, view: Pl
     ...view.work.flatMap((planned) => {
       const before = basis.deploy.find(({ stack }) => stack === planned.name);
       if (!before) return [describeWork(planned)];
-      return compareBases(before, recordStackBasis(planned)).map((reason) => ({ stack: planned.name, reason }));
+      return compareBases(before, planned).map((reason) => ({ stack: planned.name, reason }));
     }),
     ...basis.deploy
       .filter(({ stack }) => !view.work.some(({ name }) => name === stack))
@@ -81,7 +81,8 @@ function describeWork({ name, diff: { changes } }: EvaluatedStack): StalePart {
   };
 }
 
-function compareBases(before: StackBasis, now: StackBasis): readonly string[] {
+function compareBases(before: StackBasis, planned: EvaluatedStack): readonly string[] {
+  const now = recordStackBasis(planned);
   const reasons = before.containers.flatMap(({ name, state, digest }) => {
     const current = now.containers.find((container) => container.name === name);
     if (!current) return [`container ${name} was removed`];
@@ -91,6 +92,7 @@ function compareBases(before: StackBasis, now: StackBasis): readonly string[] {
   for (const { name } of now.containers)
     if (!before.containers.some((container) => container.name === name)) reasons.push(`container ${name} is new`);
   if (before.desired !== now.desired) reasons.push('its desired state changed');
-  else if (reasons.length === 0 && before.observed !== now.observed) reasons.push('one of its images changed');
+  else if (reasons.length === 0 && before.observed !== now.observed)
+    reasons.push(`one of its ${planned.resolved.desired.swarm ? 'services' : 'images'} changed`);
   return reasons;
 }

@@ -41,9 +41,12 @@ function listMissingResources(desired: Desired, index: ObservedIndex): readonly 
   const { stack, services } = desired;
   const networks = desired.networks.filter(
     ({ name }) =>
-      !index.networksByName.has(name) && services.some((service) => service.networks.some((use) => use.name === name)),
+      !index.networksByName.has(name) &&
+      !index.observed.swarm?.networks.some(({ Name }) => Name === name) &&
+      services.some((service) => service.networks.some((use) => use.name === name)),
   );
-  const volumes = desired.volumes.filter(
+  // Swarm creates a volume wherever a task needs it, so no other stack has to come first.
+  const volumes = (desired.swarm ? [] : desired.volumes).filter(
     ({ name }) => !index.volumes.has(name) && services.some((service) => service.volumes.includes(name)),
   );
   return [

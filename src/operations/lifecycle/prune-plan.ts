@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { Fault } from '../../core/fault.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listUndeclared } from './inventory.ts';
 
@@ -70,13 +71,15 @@ const countDeclarations = (records: readonly Applied[]): number =>
     .size;
 
 /**
- * Plans to prune the named stacks, even with `prune: false`. Throws USAGE for a declared stack and NOT_FOUND for an
- * unknown one.
+ * Plans to prune the named stacks, even with `prune: false`. Throws NOT_FOUND for an unknown stack, and USAGE for a
+ * declared one unless it is declared for another runtime.
  */
 export function planNamedPrune(fleet: LoadedFleet, applied: readonly Applied[], names: readonly string[]): PrunePlan {
-  const undeclared = listUndeclared(fleet, applied);
+  const changesRuntime = ({ stack, runtime = DEFAULT_RUNTIME }: Applied): boolean =>
+    (fleet.stacks.get(stack)?.runtime ?? runtime) !== runtime;
+  const candidates = [...listUndeclared(fleet, applied), ...applied.filter(changesRuntime)];
   const removable = [...new Set(names)].sort().map((name) => {
-    const found = undeclared.find((record) => record.stack === name);
+    const found = candidates.find((record) => record.stack === name);
     if (found) return found;
     if (fleet.stacks.has(name) || fleet.broken.has(name))
       throw new Fault('USAGE', `cannot prune stack ${name}: git still declares it; remove it from git first`);

@@ -2,14 +2,15 @@
 // are kept too.
 // Only hooks need the deployed commit. If it is lost, the uninstall runs without them and emits a warning.
 
-import { listProjectContainers } from '../../core/diff/containers.ts';
+import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
+import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import type { EventReason, HookRecord, RunRecord } from '../../core/status/event.ts';
+import { requireSwarm } from '../../core/swarm/require-swarm.ts';
 import type { Written } from '../../ports/files.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
-import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackUninstallPhases } from '../hooks/completed-phases.ts';
@@ -20,6 +21,7 @@ import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { recordLeftData } from '../reconcile/node-change.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { withLeases } from '../with-leases.ts';
+import { recordOrphanedVolumes } from './orphaned-volumes.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(
@@ -43,6 +45,8 @@ async function runUninstall(
   const { store, state, clock } = deps;
   const runtime = ctx.runtimeFor(applied);
   const index = await observer.observe('known');
+  // No hook may run while the services cannot be removed.
+  if (applied.runtime === 'swarm') requireSwarm(index.observed);
   let serviceFiles: Written = {};
   const hooks: HookRecord[] = [];
   const record: RunRecord = {
@@ -56,9 +60,9 @@ async function runUninstall(
     endedAtMs: 0,
     outcome: 'running',
     message: '',
-    changes: listProjectContainers(index, applied.project).map(
-      (container) => `remove ${container.service} (${container.name})`,
-    ),
+    changes: listWorkloads(index, applied.project)
+      .filter((workload) => workload.runtime === (applied.runtime ?? DEFAULT_RUNTIME))
+      .map(({ service, name }) => `remove ${service} (${name})`),
   };
   try {
     store.putRun(record);
@@ -100,13 +104,7 @@ async function runUninstall(
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
     const { observed } = await observer.observe('known');
-    for (const volume of observed.volumes)
-      if (volume.project === applied.project)
-        state.volume.orphaned.put(toVolumeKey(applied.stack, volume.name), {
-          volume: volume.name,
-          stack: applied.stack,
-          sinceMs: clock.nowMs(),
-        });
+    recordOrphanedVolumes(deps, applied, observed);
     await recordLeftData(deps, applied);
     await runtime.remove(applied, signal);
     await removePlaintext(deps, applied.stack);

@@ -69,6 +69,8 @@ export async function listNodeData(locate: NodeLocator, applied: Applied): Promi
         (source.includes(`/stacks/${applied.stack}/`) || !HOST_RESOURCE.test(source)),
     )
     .map(({ source }) => source);
+  // The folders of a Swarm stack are on whichever nodes ran its tasks.
+  if (applied.desired.swarm) return [...new Set(folders)].map((folder) => `any data in ${folder}`);
   const node = getNodeName(applied.stack);
   if (folders.length === 0 && node !== LOCAL_NODE) return [];
   try {

@@ -2,11 +2,20 @@
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Dependency } from '../../core/plan/dependencies.ts';
 import type { Desired, PublishedPort as Port } from '../../core/state/desired.ts';
+import { NAMESPACE_LABEL, type ServiceSpec } from '../../core/swarm/objects.ts';
+import { getNamespace } from '../../core/swarm/service-report.ts';
 
 export interface Claimant {
   readonly name: string;
   readonly resolved: { readonly desired: Desired };
   readonly dependencies?: readonly Dependency[];
+}
+
+interface SwarmPort {
+  readonly PublishMode?: string;
+  readonly PublishedPort?: number;
+  readonly TargetPort: number;
+  readonly Protocol?: string;
 }
 
 interface PortClaim {
@@ -23,24 +32,43 @@ export const addressesOverlap = (a: string, b: string): boolean =>
 export const formatPort = ({ published, protocol }: Pick<Port, 'published' | 'protocol'>): string =>
   `${published}/${protocol}`;
 
-export function listDeclaredPorts({ services }: Desired): readonly { readonly port: Port; readonly service: string }[] {
+/** Swarm binds an ingress port on every node, even without replicas. A host-mode port only limits where tasks run. */
+function listIngressPorts(spec: ServiceSpec): readonly Port[] {
+  const { Ports = [] } = (spec['EndpointSpec'] ?? {}) as { readonly Ports?: readonly SwarmPort[] };
+  return Ports.flatMap(({ PublishMode, PublishedPort, TargetPort, Protocol }) =>
+    PublishMode === 'host' || !PublishedPort
+      ? []
+      : [{ hostIp: '', published: PublishedPort, target: TargetPort, protocol: Protocol || 'tcp' }],
+  );
+}
+
+export function listDeclaredPorts({
+  services,
+  swarm,
+}: Desired): readonly { readonly port: Port; readonly service: string }[] {
+  if (swarm)
+    return swarm.services.flatMap(({ key, spec }) => listIngressPorts(spec).map((port) => ({ port, service: key })));
   return services
     .filter(({ replicas }) => replicas > 0)
     .flatMap(({ name, ports }) => ports.map((port) => ({ port, service: name })))
     .filter(({ port }) => port.published !== 0);
 }
 
-export function indexPortClaims(index: ObservedIndex, describeHolder: (project: string, container: string) => string) {
+export function indexPortClaims(index: ObservedIndex, describeHolder: (project: string, holder: string) => string) {
   const taken = new Map<string, PortClaim[]>();
-  for (const { state, ports, project, name } of index.observed.containers) {
-    if (state !== 'running' && state !== 'paused') continue;
+  function addClaims(ports: readonly Port[], project: string, holder: string): void {
     for (const port of ports)
       if (port.published !== 0) {
         const key = formatPort(port);
-        const claim = { hostIp: port.hostIp, holder: describeHolder(project, name), project };
+        const claim = { hostIp: port.hostIp, holder: describeHolder(project, holder), project };
         (taken.get(key) ?? taken.set(key, []).get(key)!).push(claim);
       }
   }
+  for (const { state, ports, project, name, labels } of index.observed.containers)
+    if (state === 'running' || state === 'paused')
+      addClaims(ports, project || (labels[NAMESPACE_LABEL] ?? ''), `container ${name}`);
+  for (const service of index.observed.swarm?.services ?? [])
+    addClaims(listIngressPorts(service.Spec), getNamespace(service), `service ${service.Spec.Name}`);
   return taken;
 }
 

@@ -46,9 +46,12 @@ export const filterOutgoing = (
 /** Finds a conflict within one stack: a fixed port for several replicas, or the same port for two services. */
 export function findInternalPortConflict({ name, resolved: { desired } }: Claimant): Fault | null {
   const taken: { readonly key: string; readonly hostIp: string; readonly service: string }[] = [];
-  for (const { name: service, ports, replicas, networks, oneShot } of desired.services) {
-    // A service on the host's or another container's network publishes nothing, and a one-shot frees its port on exit.
-    if (replicas === 0 || networks.length === 0 || oneShot === true) continue;
+  // The replicas of a Swarm service share its ingress ports, and the scheduler keeps host-mode ports apart.
+  const publishers = desired.swarm
+    ? listDeclaredPorts(desired).map(({ service, port }) => ({ name: service, ports: [port], replicas: 1 }))
+    : // A service on the host's or another container's network publishes nothing, and a one-shot frees its port on exit.
+      desired.services.filter(({ replicas, networks, oneShot }) => replicas > 0 && networks.length > 0 && !oneShot);
+  for (const { name: service, ports, replicas } of publishers) {
     for (const port of ports) {
       if (port.published === 0) continue;
       const { published, protocol } = port;
@@ -71,7 +74,7 @@ export function findInternalPortConflict({ name, resolved: { desired } }: Claima
 /** Lists the names that Compose generates for services without `container_name`. */
 const listGeneratedNames = (desired: Desired): readonly string[] =>
   desired.services.flatMap((service) =>
-    service.containerName === null
+    service.containerName === null && !desired.swarm
       ? Array.from({ length: service.replicas }, (_, index) => getContainerName(desired, service, index + 1))
       : [],
   );
@@ -87,9 +90,9 @@ function keepsName(desired: Desired, { name, service, number, project }: Observe
   return number <= spec.replicas || replicas.length <= spec.replicas;
 }
 
-/** Describes a container outside the checked stacks. It may belong to another stack or to an unmanaged project. */
-const describeExternalContainer = (container: string, project: string): string =>
-  `container ${container}${project === '' ? '' : ` of project ${project}`}`;
+/** Describes a container or service outside the checked stacks. It may belong to another stack or to an unmanaged project. */
+const describeExternalHolder = (holder: string, project: string): string =>
+  `${holder}${project === '' ? '' : ` of project ${project}`}`;
 
 /** The current owner of a port or name that another stack needs. */
 interface Conflict {
@@ -121,7 +124,9 @@ function findNameConflicts(
     const stack = byProject.get(project);
     const isReleased = stack && !keepsName(stack.resolved.desired, container, index);
     const holder =
-      stack || known.has(project) ? `stack ${stack?.name ?? project}` : describeExternalContainer(name, project);
+      stack || known.has(project)
+        ? `stack ${stack?.name ?? project}`
+        : describeExternalHolder(`container ${name}`, project);
     holders.set(name, { project, holder, releasedBy: isReleased ? stack.name : null });
   }
   for (const stack of stacks)
@@ -162,8 +167,8 @@ function findPortConflicts(
   const byProject = new Map(stacks.map((stack) => [stack.resolved.desired.project, stack]));
   const known = new Set([...outgoing.undeclared, ...(outgoing.quiesced ?? [])].map((applied) => applied.project));
   const released = new Set([...outgoing.pruned, ...(outgoing.quiesced ?? [])].map((applied) => applied.project));
-  const taken = indexPortClaims(index, (project, container) =>
-    byProject.has(project) || known.has(project) ? `stack ${project}` : describeExternalContainer(container, project),
+  const taken = indexPortClaims(index, (project, holder) =>
+    byProject.has(project) || known.has(project) ? `stack ${project}` : describeExternalHolder(holder, project),
   );
   const conflicts = new Map<string, PortConflict>();
   for (const stack of sortByName(stacks)) {

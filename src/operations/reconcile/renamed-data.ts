@@ -46,7 +46,8 @@ function listLostVolumes(
   const mounted = new Set(desired.services.flatMap((service) => service.volumes));
   const named = former.desired.volumes.filter(
     ({ key, name }) =>
-      index.volumes.has(name) &&
+      // The volumes of a Swarm stack may be on any of its nodes.
+      (index.volumes.has(name) || former.desired.swarm !== undefined) &&
       !mounted.has(name) &&
       (services.some(({ volumes }) => volumes.includes(name)) || desired.volumes.some((other) => other.key === key)),
   );
@@ -88,7 +89,8 @@ async function listLostFolders(
       if (path === undefined ? !replacement || !source.includes(former.project) : inTree !== null && !isWritable)
         continue;
       const query = { location: source, path: path ?? '', files: path === undefined ? [] : files, isWritable };
-      if ((await findLocalData(deps, query)).length === 0) continue;
+      const mayBeElsewhere = former.desired.swarm !== undefined && path === undefined;
+      if (!mayBeElsewhere && (await findLocalData(deps, query)).length === 0) continue;
       const target = replacement?.source && locateTarget(deps, replacement.source, desired.stack, inTree === null);
       lost.push({
         what: `the data in ${source}`,

@@ -1,5 +1,5 @@
 // Decides whether a renamed stack may replace its former self: it must find its data, and the two must never both run.
-import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { findFormerStacks } from '../../core/plan/renames.ts';
 import type { Applied } from '../../core/state/applied.ts';
@@ -13,7 +13,7 @@ export function listFormerNames(
   { applied, resolved: { desired }, index }: EvaluatedStack,
   removed: readonly Applied[],
 ): readonly Applied[] {
-  if (removed.length === 0 || applied || listProjectContainers(index, desired.project).length > 0) return [];
+  if (removed.length === 0 || applied || listWorkloads(index, desired.project).length > 0) return [];
   return findFormerStacks(desired, removed);
 }
 
@@ -48,7 +48,10 @@ export async function checkRenamedData(
     }
     if (lost.length === 0) continue;
     const remedies = lost.flatMap(({ remedy }) => remedy ?? []);
-    const stop = lost.some(({ isInUse }) => isInUse) ? [`run \`docker compose -p ${former.project} stop\``] : [];
+    const command = former.desired.swarm
+      ? `windlass stack stop ${former.stack}`
+      : `docker compose -p ${former.project} stop`;
+    const stop = lost.some(({ isInUse }) => isInUse) ? [`run \`${command}\``] : [];
     const cure =
       remedies.length === lost.length
         ? `to use the data under the new name: ${[...stop, ...remedies].join('; ')}`
@@ -67,7 +70,7 @@ export function checkSecondCopy(deps: Dependencies, evaluated: EvaluatedStack, o
   const former = listFormerNames(evaluated, listRemovedFromGit(deps, outgoing)).find(
     ({ stack, project }) =>
       !outgoing.pruned.some((pruned) => pruned.stack === stack) &&
-      listProjectContainers(evaluated.index, project).some(({ state }) => RUNNING.has(state)),
+      listWorkloads(evaluated.index, project).some(({ isRunning }) => isRunning),
   );
   if (!former || deps.source.variant?.(evaluated.snapshot.revision.commit)) return null;
   return new Fault(

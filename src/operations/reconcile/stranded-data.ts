@@ -2,7 +2,7 @@
 // The checks are read-only: moving data is left to the operator.
 
 import { join, relative, resolve } from 'node:path';
-import { listProjectContainers } from '../../core/diff/containers.ts';
+import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
@@ -47,7 +47,7 @@ function checkLostSecrets(
   const { desired, unminted } = resolved;
   if (applied || attempt || unminted.length === 0) return null;
   const [existing] = [
-    ...listProjectContainers(index, desired.project).map((container) => `container ${container.name}`),
+    ...listWorkloads(index, desired.project).map(({ kind, name }) => `${kind} ${name}`),
     ...desired.volumes
       .filter((volume) => index.volumes.get(volume.name)?.project === desired.project)
       // A recorded uninstall leaves the stack's secrets in the vault, so the missing ones must be new.

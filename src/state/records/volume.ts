@@ -4,6 +4,8 @@ export interface OrphanedVolume {
   readonly volume: string;
   readonly stack: string;
   readonly sinceMs: number;
+  /** For a Swarm stack, the host names of the nodes whose tasks used it last. Empty if that is unknown. */
+  readonly swarmNodes?: readonly string[];
 }
 
 /** A volume or folder that a restore replaced and that is kept for a grace period. */

@@ -36,14 +36,14 @@ export const command: Command = {
     for (const candidate of prunePlan.removable)
       io.print(
         [
-          `- ${candidate.stack}: containers and networks; volumes are kept`,
+          `- ${candidate.stack}: ${candidate.runtime === 'swarm' ? 'services, configs, secrets' : 'containers'} and networks; volumes are kept`,
           ...formatLostHooks(io, lostHooks.get(candidate.stack)),
         ].join('\n'),
       );
     for (const candidate of prunePlan.kept) io.print(`  ${formatRetainedStack(candidate.stack, byRequest)}`);
     for (const orphan of orphans)
       io.print(
-        `  volume ${orphan.volume} of ${orphan.stack} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
+        `  volume ${orphan.volume} of ${orphan.stack}${orphan.swarmNodes?.length ? ` on ${orphan.swarmNodes.join(', ')}` : ''} has been orphaned since ${new Date(orphan.sinceMs).toISOString()}`,
       );
     if (blocker) io.log(formatFault(io.stderrPainter, blocker));
     else if (prunePlan.guard) io.log(`prune is blocked: ${prunePlan.guard}`);

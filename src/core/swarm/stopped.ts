@@ -1,0 +1,39 @@
+// Stops and starts a service through its spec, because Swarm has no such commands. The spec itself remembers how the
+// service ran, so a crash between the two loses nothing.
+import type { ServiceSpec } from './objects.ts';
+
+/** The replica count that the service had when it was stopped. */
+const STOPPED_LABEL = 'dev.windlass.stopped-replicas';
+/** A global service has no replica count, so it gets a constraint that no node meets. */
+const NO_NODE = 'node.id==windlass-stopped';
+
+const listConstraints = (spec: ServiceSpec): readonly string[] => spec.TaskTemplate.Placement?.Constraints ?? [];
+
+function withConstraints(spec: ServiceSpec, constraints: readonly string[]): ServiceSpec {
+  const { Constraints: _before, ...rest } = spec.TaskTemplate.Placement ?? {};
+  const Placement = constraints.length > 0 ? { ...rest, Constraints: constraints } : rest;
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } };
+}
+
+export const isStoppedSpec = (spec: ServiceSpec): boolean =>
+  spec.Mode?.Global ? listConstraints(spec).includes(NO_NODE) : spec.Mode?.Replicated?.Replicas === 0;
+
+/** Returns null if there is nothing to change. A job cannot be stopped, because every update runs it again. */
+export function toStoppedSpec(spec: ServiceSpec): ServiceSpec | null {
+  if (isStoppedSpec(spec)) return null;
+  if (spec.Mode?.Global) return withConstraints(spec, [...listConstraints(spec), NO_NODE]);
+  if (!spec.Mode?.Replicated) return null;
+  const Labels = { ...spec.Labels, [STOPPED_LABEL]: String(spec.Mode.Replicated.Replicas ?? 1) };
+  return { ...spec, Labels, Mode: { Replicated: { Replicas: 0 } } };
+}
+
+/** Undoes `toStoppedSpec`, and returns null for any other spec. A count that was set in the meantime is kept. */
+export function toStartedSpec(spec: ServiceSpec): ServiceSpec | null {
+  if (spec.Mode?.Global) {
+    const others = listConstraints(spec).filter((constraint) => constraint !== NO_NODE);
+    return isStoppedSpec(spec) ? withConstraints(spec, others) : null;
+  }
+  const { [STOPPED_LABEL]: count = '', ...Labels } = spec.Labels ?? {};
+  if (!spec.Mode?.Replicated || !/^\d{1,9}$/.test(count)) return null;
+  return { ...spec, Labels, Mode: { Replicated: { Replicas: spec.Mode.Replicated.Replicas || Number(count) } } };
+}
