@@ -64,7 +64,7 @@ export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, 
     ...formatSection(
       'Swarm stacks',
       stacks.flatMap(({ name, swarm }) => (swarm ? [[name, swarm] as const] : [])),
-      'a running stack is adopted only if its `name` is the one that `docker stack ls` shows; under another name, a second copy starts',
+      'check each `name` against `docker stack ls`, or a second copy starts; remove `runtime` from one that runs with `docker compose`',
     ),
     ...formatNodes(nodes),
     ...formatSection(

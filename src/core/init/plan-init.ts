@@ -19,7 +19,7 @@ import {
   readDeclaredStacks,
 } from './stack-documents.ts';
 import { importSwarmCd } from './swarm-cd.ts';
-import { findDevelopmentFiles, markSwarmProjects } from './swarm-files.ts';
+import { findDevelopmentFiles, markSwarmProjects, withSwarmSign } from './swarm-files.ts';
 import { assignUniqueNames, type DuplicateName } from './unique-names.ts';
 
 export interface InitReport {
@@ -67,7 +67,10 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
   const swarmCd = importSwarmCd(compose);
   const unsupported = [...doco.unsupported, ...swarmCd.unsupported];
   const errors = [...doco.errors, ...swarmCd.errors];
-  const imported = omitDeclared([...doco.projects, ...swarmCd.projects], existing);
+  const imported = omitDeclared(
+    [...doco.projects.map((project) => withSwarmSign(compose, project)), ...swarmCd.projects],
+    existing,
+  );
   const found = markSwarmProjects(
     compose,
     findProjects(compose, [...existing, ...imported], [...doco.destroyed, ...findDevelopmentFiles(compose)]),

@@ -1,6 +1,7 @@
 // Recognises the projects that are written for `docker stack deploy`, and works out their stack names.
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname } from '../spec/repository-path.ts';
+import { findSwarmOnlyKeys } from '../swarm/translate/swarm-only-keys.ts';
 import { asMap, type ComposeFiles } from './compose-files.ts';
 import { listDeployCommands } from './deploy-commands.ts';
 import type { Project, SkippedFile } from './project.ts';
@@ -8,20 +9,26 @@ import type { Project, SkippedFile } from './project.ts';
 const SWARM_FILE_NAME = /^docker-stack[._-]|(?:^|[._-])swarm[._-]/i;
 const GENERIC_WORD = /^(?:docker|compose|stack|swarm|deploy|prod|production|ya?ml)$/i;
 
-/** What shows that a file is written for Swarm; null if nothing does. Compose honours the other `deploy` keys. */
+/** What shows that a file is written for Swarm; null if nothing does. */
 function findSwarmSign(compose: ComposeFiles, file: string): string | null {
   for (const document of compose.parse(file).documents) {
-    const listEntries = (section: string) => Object.values(asMap(document[section])).map(asMap);
-    for (const deploy of listEntries('services').map((service) => asMap(service.deploy))) {
-      const key = ['placement', 'labels', 'endpoint_mode'].find((name) => deploy[name]);
-      if (key) return `it has \`deploy.${key}\``;
-      if (/^global|-job$/.test(String(deploy.mode))) return `it has \`deploy.mode: ${deploy.mode}\``;
-    }
-    if (listEntries('networks').some(({ driver }) => driver === 'overlay')) return 'it has an overlay network';
-    for (const section of ['secrets', 'configs'])
-      if (listEntries(section).some(({ external }) => external)) return `it has external ${section}`;
+    // Unlike Compose's output, a file may have null in place of a map.
+    const services = Object.entries(asMap(document.services)).map(([name, service]) => [
+      name,
+      { deploy: asMap(asMap(service).deploy) },
+    ]);
+    const [finding] = findSwarmOnlyKeys({ ...document, services: Object.fromEntries(services) });
+    if (finding) return `it sets ${finding.path.join('.')}`;
   }
   return SWARM_FILE_NAME.test(basename(file)) ? `its file is named ${basename(file)}` : null;
+}
+
+/** For a project whose name and files another tool has given. */
+export function withSwarmSign(compose: ComposeFiles, project: Project): Project {
+  const [swarmSign] = compose
+    .listLoadedFiles(project.files, [])
+    .flatMap(({ path }) => findSwarmSign(compose, path) ?? []);
+  return swarmSign === undefined ? project : { ...project, swarmSign };
 }
 
 /** A default file beside a complete Swarm file of the same services is how that stack is run in development. */
@@ -52,8 +59,9 @@ export function markSwarmProjects(
     const own = commands.filter(({ files }) => files[0] === main);
     const script = own.find(({ isScript }) => isScript);
     const files = script?.files ?? (findSwarmSign(compose, main) ? [main] : project.files);
-    const signs = compose.listLoadedFiles(files, []).flatMap(({ path }) => findSwarmSign(compose, path) ?? []);
-    const swarmSign = script ? `${script.source} deploys it with \`docker stack deploy\`` : signs[0];
+    const swarmSign = script
+      ? `${script.source} deploys it with \`docker stack deploy\``
+      : withSwarmSign(compose, { ...project, files }).swarmSign;
     if (swarmSign === undefined) return project;
     for (const file of project.files)
       if (!files.includes(file)) overrides.push({ file, reason: 'override', related: main });
