@@ -12,7 +12,7 @@ import { unescapeModel } from '../../core/swarm/translate/values.ts';
 import type { Resolution } from './resolution.ts';
 import { resolveSwarmFiles } from './swarm-files/resolve-files.ts';
 
-/** Reports the keys that do not work on the stack's runtime, and throws if one of them prevents a deploy. */
+/** Reports the keys that do not work on the stack's runtime. An error blocks the deploy. */
 export function checkRuntimeKeys(resolution: Resolution, text: string): void {
   const { stack, sources } = resolution;
   const project: ComposeJson = JSON.parse(text);
@@ -25,7 +25,6 @@ export function checkRuntimeKeys(resolution: Resolution, text: string): void {
     if (severity === 'error') resolution.block(located);
     else resolution.warn(located);
   }
-  if (findings.some(({ severity }) => severity === 'error')) throw resolution.invalid();
 }
 
 /** `desired` was built from `model`, whose secret references are opened as `secretValues`. */

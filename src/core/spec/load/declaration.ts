@@ -67,6 +67,7 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
           place: wholeFile(document?.file ?? ctx.fleet?.file ?? join(folder, '.env')),
           vars: isApp ? {} : ctx.mergeVars(selection.node, document),
           ...(isApp ? {} : { files, envFiles, profiles: spec?.profiles }),
+          isSwarm: (spec?.runtime ?? ctx.fleet?.value?.defaults?.runtime) === 'swarm',
         });
   if (!document && !project) return [];
 

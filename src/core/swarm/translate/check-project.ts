@@ -1,5 +1,6 @@
 // Finds what Swarm would reject or ignore in Compose's output, without asking a cluster.
 import type { ComposeJson } from '../../render/project-context.ts';
+import { findTokens } from '../../render/secrets/token.ts';
 import type { Diagnostic } from '../../spec/diagnostic.ts';
 import type { Path } from '../../spec/yaml.ts';
 import { checkService } from './check-service.ts';
@@ -20,8 +21,10 @@ const LOCAL_DRIVERS: readonly unknown[] = ['bridge', 'host', 'null', 'macvlan', 
 
 export function checkSwarmProject(project: ComposeJson, namespace: string, getWritten: GetWritten): KeyFinding[] {
   return [
-    ...checkKeys(project, PROJECT_KEYS, []),
+    ...checkKeys(project, PROJECT_KEYS, []).filter(({ path }) => !isImplied(path, project, getWritten)),
+    ...checkSecretReferences(project),
     ...Object.keys(project.services).flatMap((key) => checkService(project, namespace, key, getWritten)),
+    ...Object.keys(project.services).flatMap((key) => checkDrain(key, getWritten)),
     ...listUsedNetworks(project).flatMap((key) => checkNetwork(key, project.networks?.[key])),
   ];
 }
@@ -51,6 +54,35 @@ function checkKeys(value: ComposeJson, rule: KeyRule | undefined, path: Path): K
     if (key.startsWith('x-')) return [];
     return checkKeys(child, Object.hasOwn(rule, key) ? rule[key] : undefined, [...path, key]);
   });
+}
+
+/** Compose derives `depends_on` from keys such as `links`, and Swarm's own address for a port is 0.0.0.0. */
+function isImplied(path: Path, project: ComposeJson, getWritten: GetWritten): boolean {
+  if (path.at(-1) === 'depends_on') return getWritten(path) === undefined;
+  return path.reduce((parent, key) => parent[key], project) === '0.0.0.0' && path.at(-1) === 'host_ip';
+}
+
+/** Windlass stores these sections as they are, because it compares and evaluates them without opening secrets. */
+function checkSecretReferences(project: ComposeJson): KeyFinding[] {
+  const paths = [
+    ...Object.keys(project.networks ?? {}).map((key) => ['networks', key]),
+    ...Object.keys(project.services).map((key) => ['services', key, 'deploy', 'placement']),
+  ];
+  return paths
+    .filter((path) => findTokens(JSON.stringify(path.reduce((parent, key) => parent?.[key], project) ?? '')).length > 0)
+    .map((path) => ({
+      severity: 'error',
+      code: 'SWARM_KEY_UNSUPPORTED',
+      summary: `${describeKey(path)} contains a secret, which would be stored in clear`,
+      help: 'use a plain value',
+      path,
+    }));
+}
+
+function checkDrain(key: string, getWritten: GetWritten): KeyFinding[] {
+  const path = ['services', key, 'x-windlass', 'drain'];
+  const rule = new RefusedKey('Swarm stops the tasks itself: use `stop_grace_period` and `update_config.order`');
+  return checkKeys(getWritten(path), rule, path);
 }
 
 function checkNetwork(key: string, network: ComposeJson): KeyFinding[] {

@@ -13,7 +13,7 @@ export function translateContainer(namespace: string, service: ComposeJson, writ
   const { file, registry } = service.credential_spec ?? {};
   const added = normalizeCapabilities(service.cap_add);
   return {
-    Image: service.image,
+    Image: normalizeImage(service.image ?? ''),
     Labels: withNamespace(namespace, Object.fromEntries(labels)),
     // `docker stack deploy` always sends this object, and Swarm replaces the tasks if it disappears.
     Privileges: omitEmpty({ CredentialSpec: omitEmpty({ File: file, Registry: registry }) }),
@@ -44,6 +44,12 @@ export function translateContainer(namespace: string, service: ComposeJson, writ
     }),
     ...(service.healthcheck ? { Healthcheck: translateHealthcheck(service.healthcheck) } : {}),
   };
+}
+
+/** Docker's client sends the short name of an image, and `latest` if it has neither a tag nor a digest. */
+function normalizeImage(image: string): string {
+  const name = image.replace(/^(?:index\.)?docker\.io\//, '').replace(/^library\/(?=[^/]+$)/, '');
+  return /[:@][^/]*$/.test(name) ? name : `${name}:latest`;
 }
 
 function normalizeCapabilities(written: readonly string[] = []): readonly string[] {

@@ -63,11 +63,12 @@ const MOUNT: KeyTable = {
 const SERVICE: KeyTable = {
   ...accept(`image command entrypoint environment labels hostname user group_add working_dir init tty stdin_open
     read_only stop_signal stop_grace_period dns dns_search dns_opt extra_hosts isolation sysctls ulimits cap_add cap_drop
-    oom_score_adj configs secrets restart scale cpus mem_limit mem_reservation pids_limit`),
+    oom_score_adj restart scale cpus mem_limit mem_reservation pids_limit`),
   // Compose has already applied these.
   ...accept('env_file label_file extends profiles'),
   deploy: DEPLOY,
   volumes: MOUNT,
+  ...forKeys('configs secrets', accept('source target uid gid mode')),
   healthcheck: accept('test interval timeout retries start_period start_interval disable'),
   logging: accept('driver options'),
   credential_spec: { ...accept('file registry'), ...refuse('config', 'use `file` or `registry`') },
@@ -112,7 +113,10 @@ const SERVICE: KeyTable = {
 };
 
 export const PROJECT_KEYS: KeyTable = {
-  ...accept('name version configs secrets'),
+  ...accept('name version'),
+  ...forKeys('configs secrets', {
+    '*': accept('name file environment content external labels driver driver_opts template_driver'),
+  }),
   services: { '*': SERVICE },
   volumes: { '*': accept('name external driver driver_opts labels') },
   networks: {

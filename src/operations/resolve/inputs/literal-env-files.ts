@@ -8,7 +8,9 @@ import type { FileReference } from './input-files.ts';
 /** The variables whose values depend on which of the two reads the file. */
 export function listAmbiguousVariables(text: string): readonly string[] {
   const evaluated = evaluateEnvFile(text, () => undefined);
-  return [...readRawEnvFile(text)].filter(([name, value]) => evaluated.get(name) !== value).map(([name]) => name);
+  return [...readRawEnvFile(text)]
+    .filter(([name, value]) => /^["']/.test(value) || evaluated.get(name) !== value)
+    .map(([name]) => name);
 }
 
 export function warnAboutLiteralValues(

@@ -122,7 +122,8 @@ class FileResolver {
 
   /** Returns the name in the cluster. */
   async #addDeclared(kind: SwarmFileKind, key: string, decrypts: boolean): Promise<string> {
-    const definition = this.#input.project[`${kind}s`]?.[key] ?? {};
+    // An undefined one has been reported already.
+    const definition = this.#input.project[`${kind}s`]?.[key] ?? { external: true };
     const spec = buildSpec(definition, `${this.#files.namespace}_${key}`);
     const declaration = { kind, key, spec, place: this.#locate(`${kind}s`, key) };
     if (definition.external) return this.#files.addExternal(declaration);

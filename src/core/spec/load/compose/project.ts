@@ -29,6 +29,8 @@ export interface ProjectOptions {
   readonly files?: readonly PlacedPath[] | undefined;
   readonly envFiles?: readonly PlacedPath[] | undefined;
   readonly profiles?: readonly string[] | undefined;
+  /** Like `docker stack deploy`, reads an override file only if it is listed. */
+  readonly isSwarm?: boolean;
 }
 
 export interface Project {
@@ -85,7 +87,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
   for (const file of options.envFiles ?? [])
     environment.envFiles.push(...(yield* environment.readFile(file.path, file.place)));
 
-  const selected = options.files ?? (yield* selectFiles(files, environment, place));
+  const selected = options.files ?? (yield* selectFiles(files, environment, options));
   // An unreadable overlay folder is no reason to assume a project where git shows no sign of one.
   const mayBeProject = dotenv || files.tree.entry(dotenvPath) || options.envFiles || options.vars.COMPOSE_FILE;
   if (selected.length === 0 && (files.diagnostics.length === 0 || !mayBeProject)) return null;
@@ -156,10 +158,15 @@ function* readName(environment: ProjectEnvironment, graph: ComposeGraph, place: 
 }
 
 /** The files of COMPOSE_FILE, or else the default file and its override. */
-function* selectFiles(files: ProjectFiles, environment: ProjectEnvironment, varsPlace: Place): Reading<PlacedPath[]> {
+function* selectFiles(
+  files: ProjectFiles,
+  environment: ProjectEnvironment,
+  { place: varsPlace, isSwarm = false }: ProjectOptions,
+): Reading<PlacedPath[]> {
   const separator = (yield* environment.readSetting('COMPOSE_PATH_SEPARATOR', varsPlace)) || ':';
   const listed = splitEnvList(yield* environment.readSetting('COMPOSE_FILE', varsPlace), separator);
-  if (listed.length === 0) return (yield* selectDefaultFiles(files)).map((path) => ({ path, place: wholeFile(path) }));
+  if (listed.length === 0)
+    return (yield* selectDefaultFiles(files, isSwarm)).map((path) => ({ path, place: wholeFile(path) }));
   const source = environment.findSource('COMPOSE_FILE');
   const place = source ? wholeFile(source.path) : varsPlace;
   return listed.flatMap((text) => {
@@ -176,7 +183,7 @@ function* selectFiles(files: ProjectFiles, environment: ProjectEnvironment, vars
   });
 }
 
-function* selectDefaultFiles(files: ProjectFiles): Reading<string[]> {
+function* selectDefaultFiles(files: ProjectFiles, isSwarm: boolean): Reading<string[]> {
   const [main, ...unused] = findTracked(files.tree, files.folder, COMPOSE_FILES);
   if (main === undefined) return [];
   if (unused.length > 0)
@@ -188,6 +195,18 @@ function* selectDefaultFiles(files: ProjectFiles): Reading<string[]> {
       help: "remove or rename the unused files, or list the files in COMPOSE_FILE in the folder's `.env`",
       place: wholeFile(main),
     });
+  if (isSwarm) {
+    for (const path of findTracked(files.tree, files.folder, OVERRIDE_FILES))
+      files.diagnostics.push({
+        severity: 'warning',
+        code: 'COMPOSE_FILE_UNUSED',
+        summary: `using ${main} and ignoring ${path}`,
+        detail: 'like `docker stack deploy`, a Swarm stack reads no override file by default',
+        help: 'list the files to deploy under `files` in stack.yaml',
+        place: wholeFile(path),
+      });
+    return [main];
+  }
   for (const name of OVERRIDE_FILES) {
     const path = join(files.folder, name);
     if (files.tree.entry(path)?.mode.startsWith('100') || !isMissing((yield* files.read(path, wholeFile(path))).text))
