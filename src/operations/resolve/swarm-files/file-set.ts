@@ -1,5 +1,6 @@
 // Collects the configs and secrets of one stack, checks them against Swarm's limits and names them.
 import { createHash } from 'node:crypto';
+import { extname } from 'node:path';
 import { formatSize } from '../../../core/size.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -62,7 +63,8 @@ export class FileSet {
     const labeled = this.#label(declaration);
     const Name = buildFileName({
       plainName: labeled.Name,
-      definition: [kind, isDecrypted, labeled],
+      // The extension decides how the plaintext of a SOPS file is formatted.
+      definition: [kind, labeled, isDecrypted ? extname(content.origin) : null],
       bytes: publicBytes ?? bytes,
       salt: publicBytes ? null : this.#salt,
     });

@@ -52,7 +52,9 @@ class FileResolver {
 
   #refuseRepositoryDevices(): void {
     for (const [key, volume] of Object.entries<ComposeJson>(this.#input.project.volumes ?? {})) {
-      const path = pathWithin(this.#resolution.treeDir, unescapeDollars(String(volume?.driver_opts?.device)));
+      const device = unescapeDollars(String(volume?.driver_opts?.device));
+      // Compose makes the path absolute only if the volume names its driver.
+      const path = /^\.\.?(?:\/|$)/.test(device) ? device : pathWithin(this.#resolution.treeDir, device);
       if (path === null) continue;
       this.#resolution.block({
         code: 'SWARM_MOUNT_REFUSED',
