@@ -13,6 +13,7 @@ import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { listTrackedPaths } from '../operations/mounted-files/tracked-paths.ts';
+import { createClusterCheck } from '../operations/nodes/cluster-identity.ts';
 import { verifyEngine } from '../operations/nodes/engine-identity.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
 import { State } from '../state/state.ts';
@@ -54,6 +55,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     { state: stateDir, overlay, listTrackedPaths: (node) => listTrackedPaths(store, state, stateDir, node) },
     clock,
     async (node, engine) => verifyEngine({ store, state, nodeConnections: nodes.connections }, node, engine),
+    (node) => createClusterCheck({ store, state }, node),
   );
   const isLocalSocket = nodes.connections.get('local')?.address.startsWith('unix://');
   const {

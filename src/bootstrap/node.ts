@@ -4,7 +4,7 @@ import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import { openDockerEngine } from '../adapters/docker/docker-engine.ts';
 import { openJobRunner } from '../adapters/docker/jobs/job-runner.ts';
 import { createSharedPathCheck } from '../adapters/docker/shared-paths.ts';
-import { openDockerSwarm } from '../adapters/docker/swarm/docker-swarm.ts';
+import { type DockerSwarmOptions, openDockerSwarm } from '../adapters/docker/swarm/docker-swarm.ts';
 import { openPayloads } from '../adapters/payload/payloads.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { run, spawnStream } from '../adapters/process/run.ts';
@@ -27,6 +27,7 @@ export function openNode(
   options: DependencyOptions,
   directories: NodeDirectories,
   clock: Clock,
+  managers: Pick<DockerSwarmOptions, 'otherManagers' | 'cluster'> = {},
 ): OpenNode {
   const engine = openDockerEngine({
     host,
@@ -35,7 +36,7 @@ export function openNode(
     redact: (text) => redactor.redact(text),
     isOnThisHost: () => nodeFiles.ports.sharesFileSystem(),
   });
-  const swarm = openDockerSwarm({ host, run, redact: (text) => redactor.redact(text) });
+  const swarm = openDockerSwarm({ ...managers, host, run, redact: (text) => redactor.redact(text) });
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;

@@ -1,15 +1,17 @@
 // Opens every configured node. No node is contacted until it is used.
 
 import { EngineConnection } from '../adapters/docker/api/connection.ts';
+import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
 import { type Route, resolveRoute } from '../adapters/docker/api/route.ts';
 import { run } from '../adapters/process/run.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodePorts } from '../ports/node.ts';
 import type { EngineIdentity, NodeConnection } from '../ports/node-connection.ts';
+import type { ClusterCheck } from '../ports/swarm.ts';
 import { type OpenNode, openNode } from './node.ts';
 import type { NodeDirectories } from './node-files.ts';
-import type { DependencyOptions } from './options.ts';
+import type { DependencyOptions, NodeOptions } from './options.ts';
 
 export interface OpenNodes {
   readonly local: OpenNode;
@@ -24,14 +26,43 @@ export function openNodes(
   directories: NodeDirectories,
   clock: Clock,
   verifyEngine: (node: string, identity: EngineIdentity) => Promise<void>,
+  createClusterCheck: (node: string) => ClusterCheck,
 ): OpenNodes {
   const ports = new Map<string, NodePorts>();
   const connections = new Map<string, NodeConnection>();
   const closers: (() => Promise<void>)[] = [];
 
-  function open(name: string, route: Route, isConfigured: boolean): OpenNode {
-    const connection = new EngineConnection(route, (identity) => verifyEngine(name, identity));
-    const node = openNode(name, connection.host, options, directories, clock);
+  // DOCKER_HOST and its TLS variables describe `local` only.
+  const { HOME, DOCKER_CONFIG } = process.env;
+  const engines = new Map<string, { readonly route: Route; readonly connection: EngineConnection }>();
+
+  /** A node's connection is shared with the nodes that list it as a manager. */
+  function getEngine(name: string) {
+    const known = engines.get(name);
+    if (known) return known;
+    const route =
+      name === LOCAL_NODE
+        ? resolveLocalRoute(options)
+        : resolveRoute(name, options.engines?.[name] ?? {}, { HOME, DOCKER_CONFIG }, run);
+    const engine = { route, connection: new EngineConnection(route, (identity) => verifyEngine(name, identity)) };
+    engines.set(name, engine);
+    return engine;
+  }
+
+  /** Any engine may answer at a manager's address. Only the Swarm port uses it, and that checks the cluster's ID. */
+  function openManager(node: string, settings: NodeOptions): EngineHost {
+    const connection = new EngineConnection(resolveRoute(node, settings, { HOME, DOCKER_CONFIG }, run), async () => {});
+    closers.push(async () => connection.close());
+    return connection.host;
+  }
+
+  function open(name: string, isConfigured: boolean): OpenNode {
+    const { route, connection } = getEngine(name);
+    const otherManagers = (options.engines?.[name]?.managers ?? []).map((manager) =>
+      typeof manager === 'string' ? getEngine(manager).connection.host : openManager(name, manager),
+    );
+    const managers = { otherManagers, cluster: createClusterCheck(name) };
+    const node = openNode(name, connection.host, options, directories, clock, managers);
     ports.set(name, node.ports);
     connections.set(name, {
       address: route.address,
@@ -46,11 +77,8 @@ export function openNodes(
   }
 
   const { [LOCAL_NODE]: localSettings, ...others } = options.engines ?? {};
-  const local = open(LOCAL_NODE, resolveLocalRoute(options), localSettings !== undefined || options.host !== undefined);
-  // DOCKER_HOST and its TLS variables describe `local` only.
-  const { HOME, DOCKER_CONFIG } = process.env;
-  for (const [name, settings] of Object.entries(others))
-    open(name, resolveRoute(name, settings, { HOME, DOCKER_CONFIG }, run), true);
+  const local = open(LOCAL_NODE, localSettings !== undefined || options.host !== undefined);
+  for (const name of Object.keys(others)) open(name, true);
   return {
     local,
     ports,

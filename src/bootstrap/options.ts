@@ -63,6 +63,8 @@ export interface NodeOptions {
   readonly tlsDirectory?: string;
   readonly sshKeyFile?: string;
   readonly knownHostsFile?: string;
+  /** The other managers of the node's Swarm: the name of a node, or the settings of an address. */
+  readonly managers?: readonly (string | NodeOptions)[];
   /** Replaces the helper image that is built from the controller's own programs. */
   readonly helperImage?: string;
 }

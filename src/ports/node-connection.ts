@@ -6,6 +6,8 @@ export interface EngineIdentity {
   readonly hostname: string;
   readonly version: string;
   readonly architecture: string;
+  /** Set on a Swarm manager. It is empty while the cluster has no quorum. */
+  readonly clusterId?: string;
 }
 
 export interface NodeConnection {

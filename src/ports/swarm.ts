@@ -1,11 +1,26 @@
 // The Swarm that a node manages. Failures are Faults, and a removal succeeds if the object is already gone.
 import type { SwarmFileKind } from '../core/swarm/desired.ts';
-import type { NamedSpec, ObservedSwarm, ServiceSpec, SwarmService } from '../core/swarm/objects.ts';
+import type { NamedSpec, ObservedSwarm, ServiceSpec, SwarmService, SwarmTask } from '../core/swarm/objects.ts';
 import type { LogLine, LogOptions } from './container-engine.ts';
+
+/** Asked before each use of a manager. */
+export interface ClusterCheck {
+  /** Whether a cluster is recorded for the node. */
+  isKnown(): boolean;
+  /** Throws SWARM_CHANGED to refuse the manager. `isOwn` is set for the node's own engine. */
+  verify(manager: { readonly clusterId: string; readonly address: string; readonly isOwn: boolean }): void;
+}
 
 export interface Swarm {
   /** Throws instead of returning a partial result, also if the engine is no manager or the cluster has no quorum. */
   observe(signal?: AbortSignal): Promise<ObservedSwarm>;
+  /** Reads only the tasks, which is much cheaper than `observe`. */
+  listTasks(signal: AbortSignal): Promise<readonly SwarmTask[]>;
+  /**
+   * Calls `onChange` once connected, and then for the events of services, nodes, configs and secrets. It ends when the
+   * stream does.
+   */
+  watch(onChange: () => void, signal: AbortSignal): Promise<void>;
   /** Returns the ID that the node's own engine has in its Swarm, also on a worker, or null if it is in none. */
   readNodeId(signal?: AbortSignal): Promise<string | null>;
   /** Returns the digest that a tag has in its registry, or null if the registry cannot tell. */

@@ -71,7 +71,13 @@ function load(host: string, certificates: string, flags: Record<string, string> 
 async function connect(scheme: string, certificates: string): Promise<NodePorts> {
   const settings = await load(`${scheme}://${address}`, certificates);
   const source = { name: 'main', url: root, ref: 'main' };
-  const nodes = openNodes({ ...settings, source }, { state: root, overlay: null }, new RealClock(), async () => {});
+  const nodes = openNodes(
+    { ...settings, source },
+    { state: root, overlay: null },
+    new RealClock(),
+    async () => {},
+    () => ({ isKnown: () => false, verify: () => {} }),
+  );
   onTestFinished(nodes.close);
   return nodes.local.ports;
 }

@@ -1,4 +1,5 @@
 // Implements the Swarm port on a SimWorld. Its calls are recorded as `swarm.METHOD`, and can fail or crash like others.
+import { once } from 'node:events';
 import { toAbortFault } from '../../src/adapters/docker/api/client.ts';
 import { toSwarmFault } from '../../src/adapters/docker/swarm/swarm-errors.ts';
 import { Fault } from '../../src/core/fault.ts';
@@ -35,7 +36,8 @@ export function openSimSwarm(world: SimWorld): Swarm {
       if (trap?.kind === 'crash' && trap.when === 'before') crash();
       if (signal?.aborted) throw toAbortFault(signal);
       if (trap?.kind === 'fault') throw trap.fault;
-      if (!world.isReachable) throw new Fault('ENGINE_UNREACHABLE', 'cannot reach the simulated engine');
+      if (!world.isReachable && !swarm.hasOtherManagers)
+        throw new Fault('ENGINE_UNREACHABLE', 'cannot reach the simulated engine');
       swarm.advance();
       if (swarm.condition !== 'manager')
         throw toSwarmFault(new Fault('ENGINE_REFUSED', ENGINE_MESSAGES[swarm.condition]));
@@ -53,6 +55,13 @@ export function openSimSwarm(world: SimWorld): Swarm {
 
   return {
     observe: (signal) => call('observe', '', signal, () => swarm.observe()),
+    listTasks: (signal) => call('listTasks', '', signal, () => swarm.observe().tasks),
+    async watch(onChange, signal) {
+      await call('watch', '', signal, onChange);
+      swarm.listeners.add(onChange);
+      if (!signal.aborted) await once(signal, 'abort');
+      swarm.listeners.delete(onChange);
+    },
     async readNodeId() {
       if (!world.isReachable) throw new Fault('ENGINE_UNREACHABLE', 'cannot reach the simulated engine');
       return swarm.localNodeId;

@@ -46,6 +46,10 @@ export class SimSwarm {
   readonly contents = new Map<string, Uint8Array>();
   /** A task keeps the behaviour that it started with. */
   readonly taskBehaviours = new WeakMap<SwarmTask, Behaviour>();
+  /** Lets the cluster answer while the world's engine is unreachable. */
+  hasOtherManagers = false;
+  /** Called for the events of services. Tasks raise none. */
+  readonly listeners = new Set<() => void>();
   #index = 0;
   #atMs: number;
 
@@ -62,6 +66,7 @@ export class SimSwarm {
   touch(service: SimService, atMs = this.world.clock.nowMs()): void {
     service.Version = { Index: ++this.#index };
     service.UpdatedAt = new Date(atMs).toISOString();
+    for (const listener of this.listeners) listener();
   }
 
   hasImage(image: string): boolean {
@@ -96,7 +101,7 @@ export class SimSwarm {
     });
     return structuredClone({
       clusterId,
-      ...(this.localNodeId === null ? {} : { localNodeId: this.localNodeId }),
+      ...(this.localNodeId === null || !this.world.isReachable ? {} : { localNodeId: this.localNodeId }),
       services,
       tasks,
       nodes,
@@ -181,6 +186,7 @@ export class SimSwarm {
     const id = this.services.find(({ ID, Spec }) => ID === idOrName || Spec.Name === idOrName)?.ID;
     this.services = this.services.filter(({ ID }) => ID !== id);
     this.tasks = this.tasks.filter(({ ServiceID }) => ServiceID !== id);
+    for (const listener of this.listeners) listener();
   }
 
   createNetwork(spec: NamedSpec): string {

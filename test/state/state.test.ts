@@ -88,6 +88,7 @@ const KEYS = {
     salt: 'salt',
     overlay: 'overlay',
     engines: 'engine/',
+    clusters: 'cluster/',
     pendingTriggers: 'nudge/',
     acknowledgedTriggers: 'nudged/',
   },

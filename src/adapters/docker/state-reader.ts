@@ -54,7 +54,13 @@ export function createStateReader(
   let identity: EngineIdentity | null = null;
 
   async function identify(signal: AbortSignal | undefined): Promise<EngineIdentity> {
+    const known = client.host.gate && (await passGate(client.host.gate, signal));
     const { api, engine } = await client.version();
+    if (known?.clusterId !== undefined) {
+      // /info hangs on a manager without a quorum, and would make a working engine look unreachable.
+      await client.send({ method: 'GET', path: '/_ping', unversioned: true, signal });
+      return { id: known.id, name: known.hostname, api, version: engine };
+    }
     const { ID, Name } = await client.json<{ ID?: string; Name?: string }>({ method: 'GET', path: '/info', signal });
     identity = { id: ID ?? '', name: Name ?? '', api, version: engine };
     return identity;
@@ -74,9 +80,10 @@ export function createStateReader(
     const atMs = clock.nowMs();
     const list = <T>(listPath: string, query?: ApiRequest['query']) =>
       client.json<T>({ method: 'GET', path: listPath, signal, ...(query ? { query } : {}) });
+    // The gate has already asked, and knows when the engine was replaced. Its time must not count against the lists.
+    const known = client.host.gate && (await passGate(client.host.gate, signal));
     const [engine, containers, networks, volumes, images] = await awaitAll([
-      // The gate has already asked, and knows when the engine was replaced.
-      client.host.gate ? passGate(client.host.gate, signal) : (identity ?? identify(signal)),
+      known ?? identity ?? identify(signal),
       list<readonly ApiContainer[]>('/containers/json', { all: 1 }).then((all) =>
         all.filter(({ Labels }) => Labels?.[helperLabel] !== FILES_HELPER),
       ),

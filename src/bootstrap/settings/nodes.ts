@@ -26,8 +26,13 @@ export function parseEngine(
   hostFlag: string | undefined,
   config: Controller | null,
 ): Pick<DependencyOptions, 'host' | 'tlsDirectory' | 'engines'> {
+  const names = [...new Set([LOCAL_NODE, ...Object.keys(config?.nodes ?? {})])];
   const engines = Object.fromEntries(
-    Object.entries(config?.nodes ?? {}).map(([name, node]) => [name, parseNodeOptions(name, node)]),
+    Object.entries(config?.nodes ?? {}).map(([name, node]) => {
+      const options = parseNodeOptions(name, node);
+      const managers = node.managers?.map((manager, index) => parseManager(name, options, index, manager, names));
+      return [name, managers ? { ...options, managers } : options];
+    }),
   );
   const local = engines[LOCAL_NODE];
   const host = hostFlag ?? local?.host;
@@ -61,4 +66,36 @@ function parseNodeOptions(name: string, node: NodeConfig): NodeOptions {
     ...(knownHostsFile === undefined ? {} : { knownHostsFile: resolve(knownHostsFile) }),
     ...(helperImage === undefined ? {} : { helperImage }),
   };
+}
+
+/** An address takes the credentials of its node, so it must be of a kind for which that node has them. */
+function parseManager(
+  name: string,
+  { host = '', tlsDirectory, sshKeyFile, knownHostsFile }: NodeOptions,
+  index: number,
+  manager: string,
+  names: readonly string[],
+): string | NodeOptions {
+  const refuse = (problem: string, help: string): never => {
+    throw new UsageError(`windlass.yaml: nodes.${name}.managers[${index}] ${problem}\n  help     ${help}`);
+  };
+  if (manager === name || manager === host) refuse('is the node itself', 'list only the other managers');
+  if (names.includes(manager)) return manager;
+  if (manager.startsWith('unix:///')) return { host: manager };
+  if (manager.startsWith('ssh://')) {
+    if (parseSshAddress(manager) === null)
+      refuse('is not a valid ssh address', `write it as ${SSH_ADDRESS_FORMAT}, without a password`);
+    return { host: manager, ...(sshKeyFile ? { sshKeyFile } : {}), ...(knownHostsFile ? { knownHostsFile } : {}) };
+  }
+  if (!supportsTls(manager))
+    refuse(
+      'is neither a node nor an address',
+      `use one of the nodes ${names.join(', ')}, or an address such as ssh://user@host`,
+    );
+  if (tlsDirectory === undefined)
+    return refuse(
+      `has no certificates, because nodes.${name} has no tlsDirectory`,
+      'give the manager its own entry in `nodes`, and list its name',
+    );
+  return { host: manager, tlsDirectory };
 }

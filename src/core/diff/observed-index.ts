@@ -30,12 +30,15 @@ export function normalizeImageTag(image: string): string {
   return /:[^/]*$/.test(name) ? name : `${name}:latest`;
 }
 
+/** A task may have any of Compose's labels, from its service or from its image. */
+const isSwarmTask = ({ labels }: ObservedContainer): boolean => 'com.docker.swarm.task.id' in labels;
+
 /**
  * Compose ignores a container without its config hash label, so the container belongs to no project. Apps give the
  * project label to containers that they start, and `docker run` inherits it from an image that Compose built.
  */
 const disownIfExternal = (container: ObservedContainer): ObservedContainer =>
-  container.project !== '' && container.configHash === '' && !container.oneOff
+  container.project !== '' && ((container.configHash === '' && !container.oneOff) || isSwarmTask(container))
     ? { ...container, project: '', service: '' }
     : container;
 

@@ -103,6 +103,8 @@ export interface Observed {
   readonly swarm?: ObservedSwarm;
   /** Why the cluster could not be read. The rest of the observation is complete. */
   readonly swarmFault?: Fault;
+  /** Why the engine could not be read, although another manager answered for its cluster. Only `swarm` is usable. */
+  readonly engineFault?: Fault;
 }
 
 /** An engine event. It tells a watcher to observe `project` again, or all projects if `project` is empty. */

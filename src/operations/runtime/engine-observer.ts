@@ -2,10 +2,14 @@
 // call.
 
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import { indexSwarmOnly } from '../../core/diff/partial-observation.ts';
+import { isEngineUnavailable } from '../../core/engine-availability.ts';
+import { Fault } from '../../core/fault.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
-import type { NodePorts } from '../../ports/node.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { SwarmObserver } from './swarm-observer.ts';
 
 /** A list holds project names or stack IDs. */
@@ -15,13 +19,15 @@ export class EngineObserver {
   /** Whether the node has a declared or deployed Swarm stack. */
   readonly usesSwarm: () => boolean;
   readonly #engine: ContainerEngine;
+  readonly #clock: Clock;
   readonly #swarm: SwarmObserver;
   /** The observation that has not started yet. Later callers join it. */
   #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor({ engine, swarm }: Pick<NodePorts, 'engine' | 'swarm'>, usesSwarm: () => boolean) {
+  constructor({ engine, swarm, clock }: Pick<Dependencies, 'engine' | 'swarm' | 'clock'>, usesSwarm: () => boolean) {
     this.#engine = engine;
+    this.#clock = clock;
     this.#swarm = new SwarmObserver(swarm);
     this.usesSwarm = usesSwarm;
   }
@@ -40,15 +46,33 @@ export class EngineObserver {
     const promise = this.#running.then(async () => {
       this.#next = null;
       const wanted = request.inspect;
-      const [observed, cluster] = await Promise.all([
-        this.#engine.observe({ inspect: wanted instanceof Set ? [...wanted] : wanted }),
-        this.usesSwarm() ? this.#swarm.tryObserve() : {},
-      ]);
-      return indexObserved({ ...observed, ...cluster });
+      return this.#observeBoth(wanted instanceof Set ? [...wanted] : wanted);
     });
     this.#next = Object.assign(request, { promise });
     this.#running = promise.catch(() => {});
     return promise;
+  }
+
+  /** Adds the cluster to an observation that was made before the node was known to have a Swarm stack. */
+  async includeSwarm(index: ObservedIndex): Promise<ObservedIndex> {
+    const { observed } = index;
+    if (observed.swarm ?? observed.swarmFault) return index;
+    return { ...index, observed: { ...observed, ...(await this.#swarm.tryObserve()) } };
+  }
+
+  async #observeBoth(inspect: InspectScope): Promise<ObservedIndex> {
+    const cluster = this.usesSwarm() ? this.#swarm.tryObserve() : null;
+    try {
+      const observed = await this.#engine.observe({ inspect });
+      return indexObserved({ ...observed, ...(await cluster) });
+    } catch (error) {
+      const isOutage = error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
+      if (!isOutage || cluster === null) throw error;
+      const { swarm } = await cluster;
+      // A cluster that the lost engine itself has reported is no sign that another manager stands in.
+      if (swarm && swarm.localNodeId === undefined) return indexSwarmOnly(swarm, error, this.#clock.nowMs());
+      throw error;
+    }
   }
 }
 

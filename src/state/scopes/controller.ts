@@ -17,6 +17,8 @@ export function defineControllerScope(store: StateStore) {
     overlay: new SingleValue<Pin>(store, 'overlay'),
     /** By node. */
     engines: new Repository<EngineRecord>(store, 'engine/'),
+    /** The Swarm on which a node's Swarm stacks were deployed, by node. */
+    clusters: new Repository<{ readonly id: string }>(store, 'cluster/'),
     /** By trigger ID. */
     pendingTriggers: new Repository<ReconcileTrigger>(store, 'nudge/'),
     /** The last acknowledged trigger, by its `stack` field. */

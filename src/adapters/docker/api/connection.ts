@@ -10,6 +10,7 @@ import { type ApiClient, openApiClient } from './client.ts';
 import { createUnreachableFault, type EngineGate, type EngineHost } from './endpoint.ts';
 import { waitForSilence } from './heartbeat.ts';
 import { composeLabel } from './objects.ts';
+import { requestInfo } from './request-info.ts';
 import type { Route } from './route.ts';
 
 export interface ConnectionLimits {
@@ -37,6 +38,8 @@ const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSock
 const SLOW_FAILURE_MS = 2_500;
 /** Many refused logins in a row get the controller banned from the host. */
 const REFUSED_LOGIN_FACTOR = 12;
+
+const STILL_CONNECTING = Symbol('still connecting');
 
 interface Session {
   readonly client: ApiClient;
@@ -138,6 +141,18 @@ export class EngineConnection implements EngineGate {
     this.#attempt ??= this.#connect().finally(() => {
       this.#attempt = null;
     });
+    // A manager without a quorum takes 20 seconds to identify itself. Its open socket shows that it is still there.
+    if (
+      !outage &&
+      session?.identity.clusterId !== undefined &&
+      session.socket?.destroyed === false &&
+      session.expiresAtMs > 0
+    )
+      return await waitBriefly(this.#attempt, this.#limits.patienceMs, STILL_CONNECTING).catch((error: unknown) => {
+        if (error !== STILL_CONNECTING) throw error;
+        session.expiresAtMs = performance.now() + this.#limits.identityMs;
+        return session;
+      });
     return outage?.isSlow
       ? await waitBriefly(this.#attempt, this.#limits.patienceMs, outage.fault)
       : await this.#attempt;
@@ -167,21 +182,18 @@ export class EngineConnection implements EngineGate {
   }
 
   async #probe(client: ApiClient): Promise<Session> {
-    const { body, headers, socket } = await client.send({
-      method: 'GET',
-      path: '/info',
-      unversioned: true,
-      signal: this.#closed.signal,
-      ...(this.#isRemote() ? { deadlineMs: this.#limits.remoteProbeMs } : {}),
-    });
+    const deadlineMs = this.#isRemote() ? this.#limits.remoteProbeMs : null;
+    const { body, headers, socket } = await requestInfo(client, deadlineMs, this.#closed.signal);
     const info = parseInfo(body);
     const text = (key: string): string => (typeof info[key] === 'string' ? info[key].slice(0, 256) : '');
+    const swarm = info['Swarm'] as { ControlAvailable?: boolean; Cluster?: { ID?: string } } | undefined;
     const identity = {
       // Podman makes up a new ID for each request.
       id: 'libpod-api-version' in headers ? '' : text('ID'),
       hostname: text('Name'),
       version: text('ServerVersion'),
       architecture: text('Architecture'),
+      ...(swarm?.ControlAvailable ? { clusterId: String(swarm.Cluster?.ID ?? '').slice(0, 256) } : {}),
     };
     return { client, identity, socket, expiresAtMs: performance.now() + this.#limits.identityMs, verification: null };
   }

@@ -1,39 +1,42 @@
-// Implements the Swarm port with the Engine API of a manager.
-import { createHash } from 'node:crypto';
+// Implements the Swarm port with the Engine API of its managers.
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
-import type { ObservedSwarm, ServiceSpec, SwarmNetwork, SwarmTask } from '../../../core/swarm/objects.ts';
+import type { ServiceSpec, SwarmTask } from '../../../core/swarm/objects.ts';
 import type { LogLine, LogOptions } from '../../../ports/container-engine.ts';
-import type { Swarm } from '../../../ports/swarm.ts';
+import type { ClusterCheck, Swarm } from '../../../ports/swarm.ts';
 import type { Run } from '../../process/run.ts';
-import { type ApiClient, type ApiRequest, openApiClient } from '../api/client.ts';
+import { type ApiRequest, openApiClient } from '../api/client.ts';
 import type { EngineHost, Environment } from '../api/endpoint.ts';
 import { readLogs } from '../api/read-logs.ts';
 import { readRegistryDigest } from '../images.ts';
 import { readRegistryAuth } from '../registry-auth.ts';
+import { type ManagerLimits, Managers } from './managers.ts';
+import { listTasks, readCluster, readNodeId } from './read-cluster.ts';
 import { toSwarmFault } from './swarm-errors.ts';
 
 export interface DockerSwarmOptions {
+  /** The node's own engine. */
   readonly host: EngineHost;
+  /** The managers that stand in for it. */
+  readonly otherManagers?: readonly EngineHost[];
+  /** Without it, any cluster is accepted. */
+  readonly cluster?: ClusterCheck;
   readonly run: Run;
   /** Supplies PATH, HOME and DOCKER_CONFIG. It defaults to `process.env`. */
   readonly environment?: Environment;
   readonly redact?: (text: string) => string;
-  /** The deadline for a read. A manager without a quorum holds each call for up to 20 seconds. */
-  readonly readMs?: number;
+  readonly limits?: Partial<ManagerLimits>;
 }
 
 export interface DockerSwarm extends Swarm {
   close(): void;
 }
 
-interface ApiInfo {
-  readonly Swarm?: { readonly NodeID?: string };
-}
-
 const CLIENT_LIMITS = { deadlineMs: 30_000, maxBytes: 256 * 1024 * 1024, maxSockets: 16 };
-const DEFAULT_READ_MS = 10_000;
-const IN_USE = /is in use by|are in use by|has active endpoints/i;
+const ANY_CLUSTER: ClusterCheck = { isKnown: () => false, verify: () => {} };
+const IN_USE = /in use by|has active endpoints/i;
+/** Network events are left out: each task on the manager raises several, and the engine's own stream has them. */
+const EVENT_FILTERS = JSON.stringify({ type: ['service', 'node', 'config', 'secret'] });
 
 const objectPath = (kind: string, id: string, suffix = ''): string => `/${kind}s/${encodeURIComponent(id)}${suffix}`;
 
@@ -42,64 +45,10 @@ const isRefusal = (error: unknown, pattern: RegExp): boolean =>
 
 /** Does not connect until the first call. */
 export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
-  const { host, run, environment = process.env, redact = (text) => text, readMs = DEFAULT_READ_MS } = options;
-  const client = openApiClient(host, CLIENT_LIMITS, redact);
-
-  async function call<T>(work: (client: ApiClient) => Promise<T>): Promise<T> {
-    try {
-      return await work(client);
-    } catch (error) {
-      throw toSwarmFault(error, host.node);
-    }
-  }
-
-  async function readCluster(client: ApiClient, signal: AbortSignal | undefined): Promise<ObservedSwarm> {
-    const ended = new AbortController();
-    const read = <T>(path: string, query: ApiRequest['query'] = {}) =>
-      client.json<T>({
-        method: 'GET',
-        path,
-        query,
-        deadlineMs: readMs,
-        signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal,
-      });
-    const list = async <Key extends Exclude<keyof ObservedSwarm, 'clusterId' | 'localNodeId'>>(
-      key: Key,
-      query?: ApiRequest['query'],
-    ) => (await read<ObservedSwarm[Key] | null>(`/${key}`, query)) ?? [];
-    try {
-      const [{ ID }, info, services, nodes, networks, configs, secrets] = await Promise.all([
-        read<{ readonly ID: string }>('/swarm'),
-        read<ApiInfo>('/info'),
-        list('services', { status: true }),
-        list('nodes'),
-        list('networks', { filters: JSON.stringify({ scope: ['swarm'] }) }),
-        list('configs'),
-        list('secrets'),
-      ]);
-      // Tasks are read last, so that they are never older than their services. The call also proves that the cluster
-      // was up while the networks were listed: that list omits the cluster's networks instead of failing.
-      const tasks = await list('tasks');
-      return {
-        clusterId: ID,
-        localNodeId: info.Swarm?.NodeID ?? '',
-        services,
-        tasks,
-        nodes,
-        networks: networks as readonly SwarmNetwork[],
-        configs: configs.map(({ Spec: { Data, ...Spec }, ...config }) => ({
-          ...config,
-          Spec,
-          contentDigest: createHash('sha256')
-            .update(String(Data ?? ''), 'base64')
-            .digest('hex'),
-        })),
-        secrets,
-      };
-    } finally {
-      ended.abort();
-    }
-  }
+  const { host, run, environment = process.env, redact = (text) => text } = options;
+  const own = openApiClient(host, CLIENT_LIMITS, redact);
+  const others = (options.otherManagers ?? []).map((other) => openApiClient(other, CLIENT_LIMITS, redact));
+  const managers = new Managers(own, others, options.cluster ?? ANY_CLUSTER, options.limits);
 
   /** Swarm stores the credentials with the service, and gives them to the nodes that pull its image. */
   async function getAuthHeaders(spec: ServiceSpec, signal: AbortSignal): Promise<Record<string, string>> {
@@ -107,42 +56,58 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
     return auth === null ? {} : { 'x-registry-auth': auth };
   }
 
-  async function create(kind: string, request: Pick<ApiRequest, 'body' | 'headers' | 'signal'>): Promise<string> {
-    const created = await call((client) =>
-      client.json<{ ID?: string; Id?: string }>({ method: 'POST', path: `/${kind}s/create`, ...request }),
+  async function create(
+    kind: string,
+    signal: AbortSignal,
+    request: Pick<ApiRequest, 'body' | 'headers'>,
+  ): Promise<string> {
+    const created = await managers.mutate(signal, (client) =>
+      client.json<{ ID?: string; Id?: string }>({ method: 'POST', path: `/${kind}s/create`, signal, ...request }),
     );
     return created.ID ?? created.Id ?? '';
   }
 
-  async function remove(kind: string, id: string, signal: AbortSignal): Promise<boolean> {
+  async function remove(kind: string, id: string, signal: AbortSignal): Promise<void> {
+    await managers.mutate(signal, (client) =>
+      client.send({ method: 'DELETE', path: objectPath(kind, id), accept: [404], signal }),
+    );
+  }
+
+  async function removeIfUnused(kind: string, id: string, signal: AbortSignal): Promise<boolean> {
     try {
-      await call((client) => client.send({ method: 'DELETE', path: objectPath(kind, id), accept: [404], signal }));
+      await remove(kind, id, signal);
       return true;
     } catch (error) {
-      if (kind !== 'service' && isRefusal(error, IN_USE)) return false;
+      if (isRefusal(error, IN_USE)) return false;
       throw error;
     }
   }
 
   async function* taskLogs(id: string, input: LogOptions): AsyncGenerator<LogLine> {
-    const { client: manager, task } = await call(async (client) => ({
+    const { client, task } = await managers.read(input.signal, async ({ client }, signal) => ({
       client,
-      task: await client.json<SwarmTask>({ method: 'GET', path: objectPath('task', id), signal: input.signal }),
+      task: await client.json<SwarmTask>({ method: 'GET', path: objectPath('task', id), signal }),
     }));
-    const hasTty = task.Spec.ContainerSpec['TTY'] === true;
     try {
-      yield* readLogs(manager, objectPath('task', id, '/logs'), hasTty, input, redact);
+      yield* readLogs(client, objectPath('task', id, '/logs'), task.Spec.ContainerSpec['TTY'] === true, input, redact);
     } catch (error) {
-      throw toSwarmFault(error, host.node);
+      throw input.signal?.aborted ? error : toSwarmFault(error, host.node);
     }
   }
 
   return {
-    observe: (signal) => call((client) => readCluster(client, signal)),
-    readNodeId: async (signal) =>
-      (await client.json<ApiInfo>({ method: 'GET', path: '/info', signal })).Swarm?.NodeID || null,
+    observe: (signal) => managers.read(signal, readCluster),
+    listTasks: (signal) => managers.read(signal, ({ client }, signal) => listTasks(client, signal)),
+    async watch(onChange, signal) {
+      const { client } = await managers.select(signal);
+      const body = await client.stream({ method: 'GET', path: '/events', query: { filters: EVENT_FILTERS }, signal });
+      onChange();
+      await new Promise((resolve) => body.on('data', onChange).on('error', resolve).on('close', resolve));
+    },
+    readNodeId: (signal) => readNodeId(own, signal),
     async resolveImage(reference, signal) {
       const auth = await readRegistryAuth(reference, environment, run, signal);
+      const { client } = await managers.select(signal);
       try {
         return await readRegistryDigest(client, reference, auth, signal);
       } catch (error) {
@@ -151,27 +116,28 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
       }
     },
     createService: async (spec, signal) =>
-      create('service', { body: spec, headers: await getAuthHeaders(spec, signal), signal }),
+      create('service', signal, { body: spec, headers: await getAuthHeaders(spec, signal) }),
     async updateService({ ID, Version }, spec, signal) {
       // Without the header, the service keeps the credentials that it has.
       const headers = await getAuthHeaders(spec, signal);
-      const path = objectPath('service', ID, '/update');
+      const request = { path: objectPath('service', ID, '/update'), query: { version: Version.Index }, body: spec };
       try {
-        const query = { version: Version.Index };
-        await call((client) => client.send({ method: 'POST', path, query, body: spec, headers, signal }));
+        await managers.mutate(signal, (client) => client.send({ method: 'POST', ...request, headers, signal }));
         return true;
       } catch (error) {
         if (isRefusal(error, /update out of sequence|service \S+ not found/i)) return false;
         throw error;
       }
     },
-    removeService: async (id, signal) => void (await remove('service', id, signal)),
-    createNetwork: (spec, signal) => create('network', { body: { CheckDuplicate: true, ...spec }, signal }),
-    removeNetwork: (id, signal) => remove('network', id, signal),
+    removeService: (id, signal) => remove('service', id, signal),
+    createNetwork: (spec, signal) => create('network', signal, { body: { CheckDuplicate: true, ...spec } }),
+    removeNetwork: (id, signal) => removeIfUnused('network', id, signal),
     createFile: (kind, spec, content, signal) =>
-      create(kind, { body: { ...spec, Data: Buffer.from(content).toString('base64') }, signal }),
-    removeFile: remove,
+      create(kind, signal, { body: { ...spec, Data: Buffer.from(content).toString('base64') } }),
+    removeFile: removeIfUnused,
     taskLogs,
-    close: () => client.close(),
+    close() {
+      for (const client of [own, ...others]) client.close();
+    },
   };
 }

@@ -93,6 +93,15 @@ const Node = Type.Object(
     ),
     sshKeyFile: Type.Optional(Path),
     knownHostsFile: Type.Optional(Path),
+    managers: Type.Optional(
+      Type.Array(
+        Type.String({ pattern: '^[^\\s]{1,500}$', description: 'the name of a node, or the address of an engine' }),
+        {
+          maxItems: 16,
+          description: "the other managers of this node's Swarm, which stand in for it for Swarm stacks only",
+        },
+      ),
+    ),
     helperImage: Type.Optional(
       Type.String({ pattern: '^[a-zA-Z0-9][^\\s]{0,499}$', description: 'an image reference' }),
     ),

@@ -1,0 +1,48 @@
+// Observations of a node of which only one half could be read: its engine, or its Swarm through another manager.
+import type { Fault } from '../fault.ts';
+import type { Observed } from '../state/observed.ts';
+import type { Placement } from '../state/placement.ts';
+import type { ObservedSwarm } from '../swarm/objects.ts';
+import { indexObserved, type ObservedIndex } from './observed-index.ts';
+
+/** Returns why a stack with these placements, declared and deployed, cannot be judged by the observation. */
+export function findObservationFault(
+  { engineFault, swarmFault }: Observed,
+  ...placements: readonly (Placement | null | undefined)[]
+): Fault | null {
+  for (const placement of placements) {
+    const fault = placement && (placement.runtime === 'swarm' ? swarmFault : engineFault);
+    if (fault) return fault;
+  }
+  return null;
+}
+
+/** Every list of the engine throws `engineFault` when it is read, so that no caller can take it for an empty one. */
+export function indexSwarmOnly(swarm: ObservedSwarm, engineFault: Fault, atMs: number): ObservedIndex {
+  const guard = <T extends object>(known: Partial<T>, unknown: readonly (keyof T)[]): T => {
+    const get = (): never => {
+      throw engineFault;
+    };
+    for (const key of unknown) Object.defineProperty(known, key, { get, enumerable: true });
+    return known as T;
+  };
+  const lists = ['containers', 'networks', 'volumes', 'images'] as const;
+  const observed = guard<Observed>({ atMs, swarm, engineFault }, ['engineId', ...lists]);
+  return guard<ObservedIndex>({ observed }, ['networksByName', ...lists]);
+}
+
+/** Shows an engine that could not be read as empty. The caller must skip each stack that has an observation fault. */
+export function assumeEmptyEngine(index: ObservedIndex): ObservedIndex {
+  const { atMs, swarm, engineFault } = index.observed;
+  if (!engineFault || !swarm) return index;
+  return indexObserved({
+    engineId: '',
+    atMs,
+    containers: [],
+    networks: [],
+    volumes: [],
+    images: [],
+    swarm,
+    engineFault,
+  });
+}
