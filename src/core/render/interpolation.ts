@@ -81,3 +81,11 @@ export function evaluateEnvFile(text: string, lookup: Lookup): Map<string, strin
 /** The variables of an `env_file` with `format: raw`. */
 export const readRawEnvFile = (text: string): Map<string, string> =>
   new Map(Array.from(text.matchAll(/^[ \t]*([^#=\s]+)=(.*)/gm), ([, name = '', value = '']) => [name, value]));
+
+/** The variables whose values depend on whether an env file is evaluated or read raw. */
+export function listAmbiguousVariables(text: string): readonly string[] {
+  const evaluated = evaluateEnvFile(text, () => undefined);
+  return [...readRawEnvFile(text)]
+    .filter(([name, value]) => /^["']/.test(value) || evaluated.get(name) !== value)
+    .map(([name]) => name);
+}

@@ -1,11 +1,11 @@
 // The translation of a stack for Swarm, from its files to specs, digests and diagnostics.
 // test/integration/swarm-specs.test.ts compares the specs with those of the real `docker stack deploy`.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { listAmbiguousVariables } from '../../../src/core/render/interpolation.ts';
 import { encodeToken } from '../../../src/core/render/secrets/token.ts';
 import { maskLike, maskSpec, maskValue } from '../../../src/core/swarm/mask-spec.ts';
 import { checkSwarmProject } from '../../../src/core/swarm/translate/check-project.ts';
 import { translateService } from '../../../src/core/swarm/translate/service.ts';
-import { listAmbiguousVariables } from '../../../src/operations/resolve/inputs/literal-env-files.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 import { resolveStack, SWARM_STACK } from './resolve-stack.ts';
 
@@ -90,7 +90,8 @@ describe('the check of a project', () => {
     [{ networks: { absent: null }, secrets: [{ source: 'absent' }] }, ['error networks.absent', 'error secrets.0']],
   ])('of %j finds %j', (service, expected) => expect(check(service)).toEqual(expected));
 
-  it('refuses a network that would exist on one node only', () => {
+  it('refuses a network that Swarm cannot create', () => {
+    expect(check({}, { networks: { default: { name: 'n'.repeat(64) } } })).toEqual(['error networks.default.name']);
     expect(check({}, { networks: { default: { driver: 'bridge' } } })).toEqual(['error networks.default.driver']);
   });
 });

@@ -1,20 +1,12 @@
 // Finds what Swarm would reject or ignore in Compose's output, without asking a cluster.
 import type { ComposeJson } from '../../render/project-context.ts';
 import { findTokens } from '../../render/secrets/token.ts';
-import type { Diagnostic } from '../../spec/diagnostic.ts';
 import type { Path } from '../../spec/yaml.ts';
-import { checkService } from './check-service.ts';
+import { checkService, MAX_NAME_LENGTH } from './check-service.ts';
+import { describeKey, type GetWritten, type KeyFinding } from './key-finding.ts';
 import { IgnoredKey, type KeyRule, PROJECT_KEYS, RefusedKey } from './key-table.ts';
-import { listUsedNetworks } from './networks.ts';
+import { getNetworkName, listUsedNetworks } from './networks.ts';
 import { isEmpty } from './values.ts';
-
-/** A diagnostic about the key at `path` of Compose's output. It quotes no value that may be a secret. */
-export interface KeyFinding extends Pick<Diagnostic, 'severity' | 'code' | 'summary' | 'help'> {
-  readonly path: Path;
-}
-
-/** Returns the value at a path as the Compose files have it, before Compose adds defaults. */
-export type GetWritten = (path: Path) => unknown;
 
 /** Networks of these drivers exist on one engine only, unless they are prepared on each node. */
 const LOCAL_DRIVERS: readonly unknown[] = ['bridge', 'host', 'null', 'macvlan', 'ipvlan'];
@@ -25,15 +17,8 @@ export function checkSwarmProject(project: ComposeJson, namespace: string, getWr
     ...checkSecretReferences(project),
     ...Object.keys(project.services).flatMap((key) => checkService(project, namespace, key, getWritten)),
     ...Object.keys(project.services).flatMap((key) => checkDrain(key, getWritten)),
-    ...listUsedNetworks(project).flatMap((key) => checkNetwork(key, project.networks?.[key])),
+    ...listUsedNetworks(project).flatMap((key) => checkNetwork(project, namespace, key)),
   ];
-}
-
-/** For example "`deploy.mode` of service web". */
-export function describeKey(path: Path): string {
-  const [section, name, ...rest] = path;
-  if (rest.length === 0) return `\`${path.join('.')}\``;
-  return `\`${rest.filter((key) => typeof key === 'string').join('.')}\` of ${String(section).slice(0, -1)} ${name}`;
 }
 
 function checkKeys(value: ComposeJson, rule: KeyRule | undefined, path: Path): KeyFinding[] {
@@ -85,15 +70,24 @@ function checkDrain(key: string, getWritten: GetWritten): KeyFinding[] {
   return checkKeys(getWritten(path), rule, path);
 }
 
-function checkNetwork(key: string, network: ComposeJson): KeyFinding[] {
-  if (network?.external || !LOCAL_DRIVERS.includes(network?.driver)) return [];
-  return [
+function checkNetwork(project: ComposeJson, namespace: string, key: string): KeyFinding[] {
+  const network = project.networks?.[key];
+  if (network?.external) return [];
+  const refuse = (field: string, problem: string, help: string): KeyFinding[] => [
     {
       severity: 'error',
       code: 'SWARM_SPEC_INVALID',
-      summary: `network ${key} has the driver ${network.driver}, which a Swarm stack cannot create`,
-      help: 'use `driver: overlay`, or create the network with `--scope swarm` and declare it `external`',
-      path: ['networks', key, 'driver'],
+      summary: `network ${key} ${problem}`,
+      help,
+      path: ['networks', key, field],
     },
   ];
+  if (getNetworkName(project, namespace, key).length > MAX_NAME_LENGTH)
+    return refuse('name', `would have a name of more than ${MAX_NAME_LENGTH} characters`, 'set a shorter `name`');
+  if (!LOCAL_DRIVERS.includes(network?.driver)) return [];
+  return refuse(
+    'driver',
+    `has the driver ${network.driver}, which a Swarm stack cannot create`,
+    'use `driver: overlay`, or create the network with `--scope swarm` and declare it `external`',
+  );
 }

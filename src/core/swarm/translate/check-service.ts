@@ -1,12 +1,12 @@
 // The values and combinations in a service that Swarm rejects, or treats differently from Compose.
 import type { ComposeJson } from '../../render/project-context.ts';
 import type { Path } from '../../spec/yaml.ts';
-import type { GetWritten, KeyFinding } from './check-project.ts';
 import { getReplicas, isJobMode } from './deploy.ts';
+import type { GetWritten, KeyFinding } from './key-finding.ts';
 import { getAttachments, listPublishedPorts } from './networks.ts';
 
 const SERVICE_NAME = /^[a-z0-9](?:[\w-]*[a-z0-9])?$/i;
-const MAX_NAME_LENGTH = 63;
+export const MAX_NAME_LENGTH = 63;
 const MIN_MEMORY_BYTES = 4 * 1024 * 1024;
 const CONSTRAINT = /^\s*[a-z_][\w.-]+\s*[=!]=\s*\S/i;
 const CONSTRAINT_KEY = /^\s*(?:node\.(?:id|hostname|ip|role|platform\.(?:os|arch))\s*[=!]|(?:node|engine)\.labels\.)/i;

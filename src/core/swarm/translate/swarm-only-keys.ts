@@ -1,7 +1,7 @@
 // Finds the keys that show that a Compose file was written for Swarm.
 import type { ComposeJson } from '../../render/project-context.ts';
 import type { Path } from '../../spec/yaml.ts';
-import { describeKey, type KeyFinding } from './check-project.ts';
+import { describeKey, type KeyFinding } from './key-finding.ts';
 import { isEmpty } from './values.ts';
 
 /** Windlass applies `update_config` to Compose projects too, and reports `rollback_config` together with it. */

@@ -6,6 +6,7 @@ import {
   evaluateEnvFile,
   findUnset,
   type Lookup,
+  listAmbiguousVariables,
   readRawEnvFile,
   withoutUnset,
 } from '../../../core/render/interpolation.ts';
@@ -15,7 +16,6 @@ import { isBelow } from '../../../core/spec/repository-path.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
-import { listAmbiguousVariables } from './literal-env-files.ts';
 import { stageSealed } from './sealed-inputs.ts';
 
 const MAX_HOST_FILE_BYTES = 1024 * 1024;

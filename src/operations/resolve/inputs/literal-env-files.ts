@@ -1,17 +1,8 @@
 // `docker stack deploy` takes the values of an `env_file` literally, while Compose removes quotes and expands variables.
 // An override makes Compose read such files in the same way, so that a password does not change with the tool.
 import { resolve } from 'node:path';
-import { evaluateEnvFile, readRawEnvFile } from '../../../core/render/interpolation.ts';
 import type { Resolution } from '../resolution.ts';
 import type { FileReference } from './input-files.ts';
-
-/** The variables whose values depend on which of the two reads the file. */
-export function listAmbiguousVariables(text: string): readonly string[] {
-  const evaluated = evaluateEnvFile(text, () => undefined);
-  return [...readRawEnvFile(text)]
-    .filter(([name, value]) => /^["']/.test(value) || evaluated.get(name) !== value)
-    .map(([name]) => name);
-}
 
 export function warnAboutLiteralValues(
   resolution: Resolution,
