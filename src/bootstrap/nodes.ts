@@ -67,6 +67,7 @@ export function openNodes(
     connections.set(name, {
       address: route.address,
       isConfigured,
+      hasOtherManagers: otherManagers.length > 0,
       isUnencrypted: route.address.startsWith('tcp://') && route.host.certificates === null,
       identify: () => connection.identify(),
       wasDownWithin: (ms) => connection.wasDownWithin(ms),

@@ -97,6 +97,7 @@ export class NodeController {
         void this.recovery.resumeRestores();
       }),
       this.monitor.watch((trigger) => this.resync.run(trigger)),
+      this.monitor.swarm.watch((trigger) => this.resync.run(trigger)),
       poll(deps.clock, IMAGE_CHECK_MS, stop, () => runDueImageChecks(this.scope)),
     );
   }
@@ -137,10 +138,16 @@ export class NodeController {
     return this.resync.isRunning || !this.scope.queue.isIdle(this.scope.node);
   }
 
-  /** If there are several nodes, the wait ends when this one has an outage. */
+  /** Whether a wait for the node outlasts an outage of its engine: no other node is held up, or its Swarm stacks go on. */
+  get isAlwaysAwaited(): boolean {
+    const { deps, node, isOnlyNode } = this.scope;
+    return isOnlyNode || deps.nodeConnections?.get(node)?.hasOtherManagers === true;
+  }
+
+  /** Unless the node is always awaited, the wait ends when it has an outage. */
   async waitWhileReachable(work: Promise<unknown>): Promise<void> {
     const { lost } = this.monitor;
-    if (this.scope.isOnlyNode) await work;
+    if (this.isAlwaysAwaited) await work;
     else
       await raceSignal(work, lost).catch((error: unknown) => {
         if (!lost.aborted) throw error;

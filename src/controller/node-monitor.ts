@@ -1,19 +1,21 @@
 // Watches one node's engine: queues the stacks that its events affect, and reports outages.
 import { matchesContainerId } from '../core/diff/namespaces.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import { assumeEmptyEngine, findObservationFault } from '../core/diff/partial-observation.ts';
 import { listJoinedContainers } from '../core/diff/shared-mounts.ts';
-import { isEngineUnaccepted } from '../core/engine-availability.ts';
+import { isEngineUnaccepted, isSwarmUnavailable } from '../core/engine-availability.ts';
 import { asFault, Fault } from '../core/fault.ts';
-import type { EngineEvent } from '../core/state/observed.ts';
+import type { EngineEvent, Observed } from '../core/state/observed.ts';
 import { formatStackId } from '../core/state/stack-id.ts';
 import type { Reason } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
+import { findInventoryRecord, listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';
+import { SwarmMonitor } from './swarm-monitor.ts';
 import { raceSignal, waitAtMost } from './wait.ts';
 import { watchEngine } from './watch/engine.ts';
 
@@ -34,6 +36,7 @@ export interface NodeListener {
 }
 
 export class NodeMonitor {
+  readonly swarm: SwarmMonitor;
   readonly #scope: NodeScope;
   readonly #fleetStatus: FleetStatus;
   readonly #listener: NodeListener;
@@ -51,6 +54,7 @@ export class NodeMonitor {
     this.#scope = scope;
     this.#fleetStatus = fleetStatus;
     this.#listener = listener;
+    this.swarm = new SwarmMonitor(scope);
     this.#hasAnswered = scope.isOnlyNode;
   }
 
@@ -128,10 +132,20 @@ export class NodeMonitor {
     const { deps, ctx, revision, reporter, stop, node, isOnlyNode, owns } = this.#scope;
     if (stop.aborted) return;
     const fault = asFault(error, 'ENGINE_UNREACHABLE');
+    if (isSwarmUnavailable(fault.code)) {
+      this.#reportSwarmOutage(fault);
+      return;
+    }
     this.#outage = fault;
     this.#lost.abort();
     const stacks = [...revision.listManagedStacks(), ...this.#listAwaitingPrune()].filter(owns);
-    reportStackOutages(this.#scope, stacks, fault);
+    // Another manager may stand in for the Swarm stacks. The Swarm's monitor notices if none does.
+    const canFailOver = deps.nodeConnections?.get(node)?.hasOtherManagers === true;
+    reportStackOutages(
+      this.#scope,
+      canFailOver ? stacks.filter((name) => this.isUnobserved(name, { engineFault: fault })) : stacks,
+      fault,
+    );
     const reason = isEngineUnaccepted(fault.code) ? FAULT_REASONS[fault.code] : 'EngineUnreachable';
     const isNamed = isOnlyNode || fault.message.includes(`node ${node}`);
     const message = isNamed ? fault.message : `node ${node}: ${fault.message}`;
@@ -146,17 +160,66 @@ export class NodeMonitor {
     this.#listener.onOutage();
   }
 
+  /** Reports the outage of the engine or of the Swarm that an observation shows, and the end of either. */
+  reportObservation({ engineFault, swarmFault }: Observed): void {
+    if (engineFault) this.reportError(engineFault);
+    else this.#reportReachable();
+    if (swarmFault) this.#reportSwarmOutage(swarmFault);
+    else this.swarm.report(null);
+  }
+
+  /** Returns null, and reports the outage, if the stack's half of the node cannot be observed. */
+  async observeStack(stack: string): Promise<ObservedIndex | null> {
+    try {
+      const index = assumeEmptyEngine(await this.observe([stack]));
+      if (!this.isUnobserved(stack, index.observed)) return index;
+      const { engineFault, swarmFault } = index.observed;
+      this.reportError(engineFault ?? swarmFault);
+    } catch (error) {
+      this.reportUnobservable(error);
+    }
+    return null;
+  }
+
+  /** Call this if the node could not be observed at all, so that no other manager stood in either. */
+  reportUnobservable(error: unknown): void {
+    this.reportError(error);
+    if (this.#scope.ctx.observer.usesSwarm() && !this.#scope.stop.aborted)
+      this.#reportSwarmOutage(asFault(error, 'ENGINE_UNREACHABLE'));
+  }
+
+  /** Whether the stack runs on the half of the node that could not be observed. */
+  isUnobserved(stack: string, faults: Pick<Observed, 'engineFault' | 'swarmFault'>): boolean {
+    const { deps, revision } = this.#scope;
+    if (!faults.engineFault && !faults.swarmFault) return false;
+    const placements = [revision.snapshot?.fleet.stacks.get(stack), findInventoryRecord(deps, stack)];
+    return findObservationFault(faults, ...placements) !== null;
+  }
+
+  #reportSwarmOutage(swarmFault: Fault): void {
+    const { revision, owns } = this.#scope;
+    const stacks = [...revision.listManagedStacks(), ...this.#listPrunable()].filter(
+      (name) => owns(name) && this.isUnobserved(name, { swarmFault }),
+    );
+    reportStackOutages(this.#scope, stacks, swarmFault);
+    this.swarm.report(swarmFault);
+    this.#listener.onOutage();
+  }
+
   /** A stack that git has dropped cannot be pruned during the outage, and must not go on showing Ready. */
   #listAwaitingPrune(): readonly string[] {
-    const { deps, revision, isOnlyNode } = this.#scope;
-    if (isOnlyNode || !revision.snapshot) return [];
+    return this.#scope.isOnlyNode ? [] : this.#listPrunable();
+  }
+
+  #listPrunable(): readonly string[] {
+    const { deps, revision } = this.#scope;
+    if (!revision.snapshot) return [];
     return listUndeclared(revision.snapshot.fleet, listInventory(deps)).flatMap(({ stack, prune }) =>
       prune ? [stack] : [],
     );
   }
 
-  /** Call this after a successful observation. It ends an outage, if there is one. */
-  reportReachable(): void {
+  #reportReachable(): void {
     const { reporter, node, isOnlyNode } = this.#scope;
     if (this.isReachable) return;
     if (this.#outage) this.#lost = new AbortController();

@@ -1,5 +1,7 @@
 // Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
+import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
+import type { Observed } from '../core/state/observed.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
@@ -23,11 +25,18 @@ export class Pruner {
     this.#recovery = recovery;
   }
 
-  async prune(snapshot: FleetSnapshot, trigger: string, handovers: readonly Handover[]): Promise<void> {
+  async prune(
+    snapshot: FleetSnapshot,
+    trigger: string,
+    handovers: readonly Handover[],
+    observed: Observed,
+  ): Promise<void> {
     const { deps, ctx, queue, reporter, stop, abort, node, owns } = this.#scope;
     const plan = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
     const guard = findNodeGuard(plan, node);
-    const removable = plan.removable.filter(({ stack }) => owns(stack));
+    const removable = plan.removable.filter(
+      (applied) => owns(applied.stack) && !findObservationFault(observed, applied),
+    );
     if (guard !== null) {
       const message = `${guard}; run \`windlass prune --confirm ${plan.digest}\``;
       for (const { stack } of removable) reporter.updateStatus(stack, null, { kind: 'prune-guarded', message });

@@ -1,5 +1,7 @@
 // Evaluates all stacks of a node against one observation, queues those that need work, and starts the prune.
 
+import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
@@ -93,20 +95,21 @@ export class Resync {
     const mark = queue.mark();
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
+    let index: ObservedIndex;
     try {
       const names = revision.listManagedStacks().filter(owns);
       // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
-      const index = await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name)));
-      await stopReplacedCopies(ctx, index, this.#scope.abort);
+      index = assumeEmptyEngine(await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name))));
+      if (!index.observed.engineFault) await stopReplacedCopies(ctx, index, this.#scope.abort);
       await recovery.start();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
       evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
       handovers = await findAllHandovers(ctx, evaluations, index, outgoing.pruned);
     } catch (error) {
-      monitor.reportError(error);
+      monitor.reportUnobservable(error);
       return;
     }
-    monitor.reportReachable();
+    monitor.reportObservation(index.observed);
     // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
     if (this.#lastCommit !== snapshot.revision.commit)
       for (const { name } of evaluations) if (queue.isBusy(name)) queue.hint(name, trigger);
@@ -117,6 +120,7 @@ export class Resync {
       restoring.filter(({ id }) => deps.state.request.restores.get(id)?.endedAtMs !== 0).map(({ plan }) => plan.target),
     );
     for (const evaluation of evaluations) {
+      if (evaluation.kind !== 'invalid' && monitor.isUnobserved(evaluation.name, index.observed)) continue;
       // A reconcile or restore that ended meanwhile saw a newer state, whose status must not be overwritten with this one.
       const isOutdated = queue.hasEndedSince(evaluation.name, mark) || restored.has(evaluation.name);
       if (isOutdated && evaluation.kind === 'evaluated') queue.hint(evaluation.name, trigger);
@@ -126,7 +130,7 @@ export class Resync {
     // The newer commit may declare what this one lacks. Its own resync follows.
     if (revision.snapshot !== snapshot) return;
     deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || isRecovering(stack));
-    await pruner.prune(snapshot, trigger, handovers);
+    await pruner.prune(snapshot, trigger, handovers, index.observed);
   }
 
   #queueOrReport(evaluation: StackEvaluation, restoring: readonly RestoreRecord[], trigger: string): void {

@@ -93,7 +93,8 @@ export class SinglePass {
   /** Each of these parts can start work in the others, so all must be idle at the same time. */
   async #drain(): Promise<void> {
     const { nodes, source } = this.#parts;
-    const listAwaited = () => nodes.all.filter(({ scope, monitor }) => scope.isOnlyNode || monitor.isReachable);
+    const listAwaited = () =>
+      nodes.all.filter(({ isAlwaysAwaited, monitor }) => isAlwaysAwaited || monitor.isReachable);
     do {
       await source.idle();
       await source.requests.idle();

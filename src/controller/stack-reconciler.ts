@@ -109,10 +109,10 @@ export class StackReconciler {
     if (isQuiescedByBackup(ctx, name)) return this.#reportBackup(name);
     this.#blockages.delete(name);
     let evaluation: StackEvaluation | undefined;
-    let index: ObservedIndex;
     const wasLocked = isLockedExclusively(deps, name);
+    const index = await monitor.observeStack(name);
+    if (!index) return DONE;
     try {
-      index = await monitor.observe([name]);
       [evaluation] = await ctx.revisions.evaluate([name], snapshot, index, listOutgoingStacks(deps, snapshot.fleet));
     } catch (error) {
       monitor.reportError(error);
@@ -166,13 +166,8 @@ export class StackReconciler {
     const blockage = this.#blockages.get(run.name);
     const applied = deps.store.applied(run.name);
     if (!blockage || !applied) return DONE;
-    let index: ObservedIndex;
-    try {
-      index = await this.#parts.monitor.observe([run.name]);
-    } catch (error) {
-      this.#parts.monitor.reportError(error);
-      return DONE;
-    }
+    const index = await this.#parts.monitor.observeStack(run.name);
+    if (!index) return DONE;
     const evaluated = blockage.evaluated && (await ctx.evaluator.reevaluate(blockage.evaluated, index));
     if (evaluated && blockage.evaluated && isAtAppliedState(evaluated)) {
       // A heal is what failed, so the services that it did not repair wait for its retry.

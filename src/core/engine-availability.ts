@@ -16,4 +16,5 @@ export const isSwarmUnavailable = (code: string): boolean => SWARM_UNAVAILABLE_C
 export const isEngineUnavailable = (code: string): boolean => ENGINE_UNAVAILABLE_CODES.some((known) => known === code);
 
 /** The engine answers, but the operator has not accepted it for the node. */
-export const isEngineUnaccepted = (code: string): boolean => code === 'ENGINE_CHANGED' || code === 'ENGINE_DUPLICATE';
+export const isEngineUnaccepted = (code: string): boolean =>
+  code === 'ENGINE_CHANGED' || code === 'ENGINE_DUPLICATE' || code === 'SWARM_CHANGED';

@@ -15,6 +15,8 @@ export interface NodeConnection {
   readonly address: string;
   /** False only for a `local` node that neither windlass.yaml nor --host mentions. */
   readonly isConfigured: boolean;
+  /** Whether other Swarm managers stand in for the engine. */
+  readonly hasOtherManagers?: boolean;
   /** Whether the address is TCP without TLS. */
   readonly isUnencrypted: boolean;
   /** Identifies the engine without comparing it with the recorded one. Throws ENGINE_UNREACHABLE or ENGINE_TIMEOUT. */

@@ -1,12 +1,13 @@
 // Evaluates the stacks of a plan on their nodes, all nodes in parallel.
 
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { filterByNode } from '../../operations/lifecycle/inventory.ts';
+import { filterByNode, findInventoryRecord } from '../../operations/lifecycle/inventory.ts';
 import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
 import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
@@ -33,6 +34,8 @@ interface NodePlan {
   readonly held: ReadonlyMap<string, Hold>;
   readonly handovers: readonly Handover[];
   readonly unreachable: ReadonlyMap<string, Fault>;
+  /** The stacks of a node in `unreachable` that were observed anyway, because only its engine or its Swarm is lost. */
+  readonly observable: ReadonlySet<string>;
 }
 
 /** Contacts only the nodes that have a selected or a pruned stack. */
@@ -53,6 +56,7 @@ export async function planNodes(ctx: OperationContext, input: NodePlanInput): Pr
     held,
     handovers: plans.flatMap((plan) => plan.handovers),
     unreachable,
+    observable: new Set(plans.flatMap((plan) => [...plan.observable])),
   };
 }
 
@@ -68,12 +72,20 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
     index = await ctx.observer.observe(
       [...stacks.keys(), ...broken.keys()].filter((name) => getNodeName(name) === node),
     );
+    index = assumeEmptyEngine(index);
     separate = await ctx.revisions.evaluate(names, snapshot, index, outgoing, input.updates);
   } catch (error) {
     return markUnknown(node, input, toNodeFault(parent, error));
   }
   const held = await findHolds(ctx, separate, snapshot, input.withoutData);
-  const removable = filterByNode(outgoing.pruned, node);
+  const { observed } = index;
+  const outage = observed.engineFault ?? observed.swarmFault;
+  const findFault = (name: string) =>
+    findObservationFault(observed, stacks.get(name), findInventoryRecord(ctx.deps, name));
+  const involved = outage ? [...names, ...filterByNode(outgoing.pruned, node).map(({ stack }) => stack)] : [];
+  const observable = new Set(involved.filter((name) => !findFault(name)));
+  const unreachable = new Map(outage && involved.some(findFault) ? [[node, outage]] : []);
+  const removable = filterByNode(outgoing.pruned, node).filter((applied) => !findObservationFault(observed, applied));
   const leaving = await findNodeHandovers(ctx, snapshot, removable);
   const others = removable.filter((applied) => !leaving.some(({ predecessor }) => predecessor === applied));
   const handovers = [...leaving, ...(await findAllHandovers(ctx, separate, index, others))];
@@ -85,7 +97,7 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
     )
     .map(({ project }) => project);
   const evaluations = await planDependents(ctx, separate, index, pruned, select);
-  return { evaluations, held, handovers, unreachable: new Map() };
+  return { evaluations, held, handovers, unreachable, observable };
 }
 
 function markUnknown(node: string, { names, outgoing, snapshot: { fleet } }: NodePlanInput, fault: Fault): NodePlan {
@@ -96,5 +108,11 @@ function markUnknown(node: string, { names, outgoing, snapshot: { fleet } }: Nod
   });
   // The loader already reports a stack whose node is not configured.
   const isNeeded = evaluations.some(({ kind }) => kind === 'refused') || filterByNode(outgoing.pruned, node).length > 0;
-  return { evaluations, held: new Map(), handovers: [], unreachable: new Map(isNeeded ? [[node, fault]] : []) };
+  return {
+    evaluations,
+    held: new Map(),
+    handovers: [],
+    unreachable: new Map(isNeeded ? [[node, fault]] : []),
+    observable: new Set(),
+  };
 }

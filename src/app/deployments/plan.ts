@@ -91,7 +91,7 @@ export async function createPlan(
   const fleetPrunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
   const policy = { ...MANUAL_POLICY, obeysWindows };
-  const { evaluations, held, handovers, unreachable } = await planNodes(ctx, {
+  const { evaluations, held, handovers, unreachable, observable } = await planNodes(ctx, {
     snapshot,
     names: (stacks.length > 0 ? stacks : declared).filter(isSelected),
     outgoing: {
@@ -104,7 +104,7 @@ export async function createPlan(
     withoutData,
     updates: followsLocalTags ? 'manual' : 'automatic',
   });
-  const isReachable = (name: string): boolean => !unreachable.has(getNodeName(name));
+  const isReachable = (name: string): boolean => !unreachable.has(getNodeName(name)) || observable.has(name);
   const prunePlan = narrowPrunePlan(selectedPrunePlan, isReachable);
   const { work, waiting } = selectWork(ctx, evaluations, held, policy);
   const layers = orderStacks(snapshot.fleet.stacks, work);

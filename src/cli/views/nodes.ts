@@ -25,6 +25,11 @@ export function formatAcceptance(acceptance: EngineAcceptance): string {
     names.length === 0 ? [] : [`${text}: ${names.join(', ')}`];
   return [
     `Node ${node} at ${address} is now the engine ${engine.id} on ${engine.hostname}.`,
+    ...(acceptance.previousClusterId === undefined
+      ? []
+      : [
+          `It manages the Swarm ${engine.clusterId} instead of ${acceptance.previousClusterId}, whose services are no longer managed.`,
+        ]),
     ...listIfAny(missingStacks, 'These stacks will be deployed there on EMPTY volumes, unless you suspend them first'),
     ...listIfAny(presentStacks, 'These stacks will take over the containers and volumes that are already there'),
     ...(isReplacement

@@ -7,7 +7,7 @@ import { indexObserved, type ObservedIndex } from './observed-index.ts';
 
 /** Returns why a stack with these placements, declared and deployed, cannot be judged by the observation. */
 export function findObservationFault(
-  { engineFault, swarmFault }: Observed,
+  { engineFault, swarmFault }: Pick<Observed, 'engineFault' | 'swarmFault'>,
   ...placements: readonly (Placement | null | undefined)[]
 ): Fault | null {
   for (const placement of placements) {

@@ -30,3 +30,8 @@ export const filterByNode = (records: readonly Applied[], node: string): readonl
  */
 export const listUndeclared = (fleet: LoadedFleet, applied: readonly Applied[]): readonly Applied[] =>
   applied.filter((record) => !fleet.stacks.has(record.stack) && !fleet.broken.has(record.stack));
+
+export const findInventoryRecord = (
+  { store, state }: Pick<Dependencies, 'store' | 'state'>,
+  stack: string,
+): Applied | null => store.applied(stack) ?? state.stack.installing.get(stack);

@@ -51,16 +51,24 @@ export class PreviewNodes implements FleetAccess {
     names: readonly string[],
     snapshot: FleetSnapshot,
   ): Promise<{ readonly evaluations: readonly StackEvaluation[]; readonly unreachable: readonly string[] }> {
-    const unreachable: string[] = [];
     const results = [...Map.groupBy(names, getNodeName)].map(([node, stacks]) =>
-      this.#evaluateOnNode(node, stacks, snapshot).catch((error: unknown) => {
-        this.#signal.throwIfAborted();
-        unreachable.push(...stacks);
-        if (!(error instanceof Fault) || unreachable.length === names.length) throw error;
-        return [];
-      }),
+      this.#evaluateOnNode(node, stacks, snapshot).then(
+        (evaluations) =>
+          evaluations.map((evaluation) => ({ name: evaluation.name, evaluation, outage: findOutage(evaluation) })),
+        (error: unknown) => {
+          this.#signal.throwIfAborted();
+          if (!(error instanceof Fault)) throw error;
+          return stacks.map((name) => ({ name, evaluation: null, outage: error }));
+        },
+      ),
     );
-    return { evaluations: (await Promise.all(results)).flat(), unreachable: unreachable.sort() };
+    const all = (await Promise.all(results)).flat();
+    const lost = all.filter(({ outage }) => outage !== null);
+    if (lost.length === all.length && lost[0]) throw lost[0].outage;
+    return {
+      evaluations: all.flatMap(({ evaluation, outage }) => (evaluation && !outage ? [evaluation] : [])),
+      unreachable: lost.map(({ name }) => name).sort(),
+    };
   }
 
   async #evaluateOnNode(
@@ -82,10 +90,11 @@ export class PreviewNodes implements FleetAccess {
       undefined,
       { updates: 'automatic' },
     );
-    // The evaluator reports an abort or an outage as the stack's own error.
+    // The evaluator reports an abort as the stack's own error.
     this.#signal.throwIfAborted();
-    for (const evaluation of evaluations)
-      if (evaluation.kind === 'refused' && isEngineUnavailable(evaluation.fault.code)) throw evaluation.fault;
     return evaluations;
   }
 }
+
+const findOutage = (evaluation: StackEvaluation): Fault | null =>
+  evaluation.kind === 'refused' && isEngineUnavailable(evaluation.fault.code) ? evaluation.fault : null;

@@ -3,6 +3,7 @@
 import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
@@ -69,11 +70,13 @@ export class StackEvaluator {
   async evaluate(
     names: readonly string[],
     snapshot: FleetSnapshot,
-    index: ObservedIndex,
+    observation: ObservedIndex,
     fleetOutgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
     imageOptions: ImageOptions = {},
   ): Promise<readonly StackEvaluation[]> {
+    const hasSwarmStack = names.some((name) => snapshot.fleet.stacks.get(name)?.runtime === 'swarm');
+    const index = assumeEmptyEngine(hasSwarmStack ? await this.#node.observer.includeSwarm(observation) : observation);
     const outgoing = filterOutgoing(fleetOutgoing, this.#node.name);
     const evaluations = this.#addInferredDependencies(
       await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index, imageOptions))),
@@ -156,7 +159,13 @@ export class StackEvaluator {
     );
     const others = await Promise.all(unselected.map((name) => this.evaluateStack(name, snapshot, index)));
     for (const evaluation of [...evaluations, ...others]) {
-      const fault = evaluation.kind === 'evaluated' ? await checkRenamedData(this.#deps, evaluation, outgoing) : null;
+      if (evaluation.kind !== 'evaluated') continue;
+      // While another manager stands in, nothing tells whether a new stack continues the data of a Compose stack.
+      const unseen =
+        isNew(evaluation.name) && index.observed.engineFault
+          ? findObservationFault(index.observed, ...outgoing.undeclared)
+          : null;
+      const fault = unseen ?? (await checkRenamedData(this.#deps, evaluation, outgoing));
       if (fault) faults.set(evaluation.name, fault);
     }
     return faults;
@@ -189,7 +198,7 @@ export class StackEvaluator {
   async evaluateStack(
     name: string,
     snapshot: FleetSnapshot,
-    index: ObservedIndex,
+    observation: ObservedIndex,
     imageOptions: ImageOptions = {},
   ): Promise<StackEvaluation> {
     const broken = snapshot.fleet.broken.get(name);
@@ -203,6 +212,9 @@ export class StackEvaluator {
         fault: new Fault('NOT_FOUND', `stack ${name} is not declared`),
         evaluated: null,
       };
+    const index = assumeEmptyEngine(observation);
+    const unobserved = findObservationFault(index.observed, stack, this.#deps.store.applied(name));
+    if (unobserved) return { kind: 'refused', name, stack, fault: unobserved, evaluated: null };
     let resolved: Resolved;
     try {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
@@ -246,8 +258,11 @@ export class StackEvaluator {
     snapshot: FleetSnapshot,
     resolved: Resolved,
     selection: ImageSelection,
-    index: ObservedIndex,
+    observation: ObservedIndex,
   ): Promise<EvaluatedStack> {
+    const unobserved = findObservationFault(observation.observed, stack);
+    if (unobserved) throw unobserved;
+    const index = assumeEmptyEngine(observation);
     const { store, state } = this.#deps;
     const { desired } = resolved;
     const applied = store.applied(stack.name);

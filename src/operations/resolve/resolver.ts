@@ -51,8 +51,8 @@ export class Resolver {
   ): Promise<Resolved> {
     if (this.#composeVersion === '') {
       // An unreachable or unsupported engine is reported before any stack is resolved for it. The stack of another node
-      // needs only Compose, so it can be validated on a host without an engine.
-      if (isOnOwnNode(this.#deps, stack.name)) await this.#deps.engine.info();
+      // needs only Compose, so it can be validated on a host without an engine. A Swarm stack may use another manager.
+      if (stack.runtime !== 'swarm' && isOnOwnNode(this.#deps, stack.name)) await this.#deps.engine.info();
       this.#composeVersion = await this.#deps.engine.composeVersion(signal);
     }
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
