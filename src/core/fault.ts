@@ -108,6 +108,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'revert the change, or give the changed network a new `name` in every stack that uses it, in one commit; for a container that Windlass does not manage, run `docker network disconnect NETWORK CONTAINER`',
   },
+  RUNTIME_CHANGED: {
+    retry: 'manual',
+    help: 'revert `runtime`, or run `windlass prune STACK`, which keeps the volumes; the next deploy then uses the new runtime',
+  },
   NODE_CHANGED: {
     retry: 'manual',
     help: 'revert the change, or bring the data along with `windlass request move STACK --node NODE`. `windlass apply STACK --without-data` starts empty and keeps the old data',

@@ -3,10 +3,12 @@
 import { Fault } from '../../core/fault.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
-import { getNodeName } from '../../core/state/stack-id.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { listServices, reportService, type ServiceReport } from '../../core/swarm/service-report.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findInInventory } from '../../operations/lifecycle/inventory.ts';
 import type { ServiceFile } from '../../operations/mounted-files/ownership.ts';
 import { listAllServiceFiles } from '../../operations/mounted-files/roots.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
@@ -26,6 +28,23 @@ export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
   /** The tracked files that the stack's services have changed. */
   readonly serviceFiles?: readonly ServiceFile[];
   readonly lastRun: RunRecord | null;
+  /** The live services of a Swarm stack, or why they cannot be read. Absent for a Compose stack. */
+  readonly swarm?: SwarmStatus;
+}
+
+export type SwarmStatus =
+  | { readonly services: readonly ServiceReport[]; readonly error: null }
+  | { readonly services: null; readonly error: { readonly code: string; readonly message: string } };
+
+async function readSwarmStatus(ctx: OperationContext, name: string): Promise<SwarmStatus> {
+  try {
+    const swarm = await withNodeTimeout(getNodeName(name), ctx.forStack(name).observer.observeSwarm());
+    const services = listServices(swarm, getProjectName(name));
+    return { services: services.map((service) => reportService(swarm, service)), error: null };
+  } catch (error) {
+    if (error instanceof Fault) return { services: null, error: { code: error.code, message: error.message } };
+    throw error;
+  }
 }
 
 /** The stored status is shown even if the node's files cannot be read. */
@@ -45,9 +64,10 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
   const { store } = ctx.deps;
   const summary = listStacks(ctx).find((stack) => stack.name === name);
   const lastRun = store.runs({ stack: name, limit: 1 })[0] ?? null;
+  const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
   if (!summary) {
     await requireStack(ctx, name);
-    return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun };
+    return { ...identifyStack(name), conditions: [], applied: null, attempt: null, holds: [], lastRun, ...live };
   }
   return {
     ...identifyStack(name),
@@ -59,5 +79,6 @@ export async function getStack(ctx: OperationContext, { stack: name }: StackInpu
     drill: getDrillStatus(ctx, name),
     serviceFiles: await listServiceFiles(ctx, name),
     lastRun,
+    ...live,
   };
 }

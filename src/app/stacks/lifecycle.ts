@@ -3,7 +3,8 @@
 import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { scaleStack } from '../../operations/lifecycle/scale.ts';
-import { type LifecycleAction, runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
+import { runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
+import type { LifecycleAction } from '../../operations/runtime/control-types.ts';
 import type { ScaledService } from '../../operations/runtime/stack-runtime.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireEvaluation } from '../deployments/diff.ts';

@@ -1,7 +1,16 @@
-// Traces containers to the commit that deployed them.
+// Traces containers and Swarm tasks to the commit that deployed them.
 
 import { Fault } from '../../core/fault.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
+import {
+  getHostname,
+  getNamespace,
+  getServiceKey,
+  getTaskName,
+  listActiveTasks,
+  listTasks,
+} from '../../core/swarm/service-report.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
@@ -16,6 +25,57 @@ export interface ContainerTrace {
   readonly subject: string;
   readonly author: string;
   readonly signer: string | null;
+  /** Present for a Swarm service. Null if it has no task, in which case `container` is the name of the service. */
+  readonly task?: string | null;
+  /** The host name of the Swarm node that runs the task. */
+  readonly swarmNode?: string | null;
+}
+
+interface Match extends Pick<ContainerTrace, 'container' | 'service' | 'image' | 'task' | 'swarmNode'> {
+  readonly project: string;
+}
+
+const MIN_ID_LENGTH = 6;
+
+const matchesId = (id: string | undefined, subject: string): boolean =>
+  subject.length >= MIN_ID_LENGTH && id?.startsWith(subject) === true;
+
+/** A task is also found by its name without the ID, as `docker service ps` prints it. */
+function matchTasks(swarm: ObservedSwarm, subject: string): readonly Match[] {
+  return swarm.services.flatMap((service): Match[] => {
+    const { Name, TaskTemplate } = service.Spec;
+    const project = getNamespace(service);
+    const isSelected = project === subject || Name === subject || matchesId(service.ID, subject);
+    const active = listActiveTasks(swarm, service);
+    const tasks = listTasks(swarm, service).filter((task) => {
+      const name = getTaskName(service, task);
+      if (active.includes(task) && (isSelected || name === `${subject}.${task.ID}`)) return true;
+      return (
+        name === subject || [task.ID, task.Status.ContainerStatus?.ContainerID].some((id) => matchesId(id, subject))
+      );
+    });
+    const common = { project, service: getServiceKey(service) };
+    if (isSelected && tasks.length === 0)
+      return [{ ...common, container: Name, image: TaskTemplate.ContainerSpec.Image, task: null, swarmNode: null }];
+    return tasks.map((task) => ({
+      ...common,
+      container: getTaskName(service, task),
+      image: task.Spec.ContainerSpec.Image,
+      task: task.ID,
+      swarmNode: task.NodeID ? getHostname(swarm, task.NodeID) : null,
+    }));
+  });
+}
+
+async function findOnNode(ctx: OperationContext, subject: string): Promise<readonly Match[]> {
+  const { containers, swarm, swarmFault } = (await ctx.observer.observe('known')).observed;
+  const tasks = swarm ? matchTasks(swarm, subject) : [];
+  const others = containers
+    .filter(({ project, name, id }) => project === subject || name === subject || matchesId(id, subject))
+    .filter(({ name }) => !tasks.some(({ container }) => container === name))
+    .map(({ name, service, project, image }) => ({ container: name, service, project, image }));
+  if (swarmFault && others.every(({ project }) => project === '')) throw swarmFault;
+  return [...others, ...tasks];
 }
 
 /** `NAME@NODE` searches one node. A bare name searches the nodes that have a stack of that name, or else any stack. */
@@ -32,15 +92,7 @@ async function findContainers(ctx: OperationContext, subject: string) {
   const faults: Fault[] = [];
   const searches = listSearchedNodes(ctx, subject).map(async (node) => {
     try {
-      const { containers } = (await ctx.forNode(node).observer.observe('known')).observed;
-      return containers
-        .filter(
-          (container) =>
-            container.project === name ||
-            container.name === name ||
-            (name.length >= 6 && container.id.startsWith(name)),
-        )
-        .map((container) => ({ container, node }));
+      return (await findOnNode(ctx.forNode(node), name)).map((match) => ({ match, node }));
     } catch (error) {
       faults.push(toNodeFault(ctx, error));
       return [];
@@ -48,7 +100,7 @@ async function findContainers(ctx: OperationContext, subject: string) {
   });
   const found = (await Promise.all(searches)).flat();
   // A stack's trace would be incomplete without one of its nodes.
-  if (faults[0] && found.every(({ container }) => container.project === name)) throw faults[0];
+  if (faults[0] && found.every(({ match }) => match.project === name)) throw faults[0];
   if (found.length === 0) throw new Fault('NOT_FOUND', `no container or stack with containers matches ${subject}`);
   return found;
 }
@@ -61,17 +113,17 @@ export async function traceContainers(
   const found = await findContainers(ctx, subject);
   const { identifyCommitSigner } = await import('../../operations/trust/verify-deploy.ts');
   return Promise.all(
-    found.map(async ({ container, node }) => {
-      const applied = ctx.deps.store
-        .allApplied()
-        .find((record) => record.stack === formatStackId(container.project, node));
+    found.map(async ({ match, node }) => {
+      const record = ctx.deps.store.applied(formatStackId(match.project, node));
+      // A Compose project and a Swarm stack may have the same name.
+      const applied = (record?.runtime === 'swarm') === (match.task !== undefined) ? record : null;
       const commit = applied ? await ctx.deps.source.commit(applied.revision).catch(() => null) : null;
       return {
-        container: container.name,
-        service: container.service,
+        container: match.container,
+        service: match.service,
         stack: applied?.stack ?? '',
         node,
-        image: container.image,
+        image: match.image,
         revision: applied?.revision ?? '',
         subject: commit?.subject ?? '',
         author: commit?.author ?? '',
@@ -80,6 +132,7 @@ export async function traceContainers(
           commit && !ctx.deps.state.archive.syntheticCommits.get(commit.id)
             ? await identifyCommitSigner(ctx.deps, commit.id)
             : null,
+        ...(match.task === undefined ? {} : { task: match.task, swarmNode: match.swarmNode ?? null }),
       };
     }),
   );

@@ -1,6 +1,6 @@
 // Formats stack status: a table of all stacks, or the details of one.
 
-import type { StackStatus } from '../../app/stacks/details.ts';
+import type { StackStatus, SwarmStatus } from '../../app/stacks/details.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatSize } from '../../core/size.ts';
@@ -63,15 +63,17 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   const { lastRun } = status;
   const rows: [string, string][] = [['stack', io.paint('bold', status.name)]];
   if (status.node !== LOCAL_NODE) rows.push(['node', status.node]);
+  if (status.swarm) rows.push(['runtime', 'swarm']);
   if (status.applied) {
     rows.push(['deployed', `${status.applied.revision.slice(0, 12)}, ${formatAge(nowMs - status.applied.atMs)} ago`]);
-    for (const service of status.applied.desired.services)
+    for (const service of status.swarm?.services?.length ? [] : status.applied.desired.services)
       rows.push([
         'service',
         // This row shows the deployed spec. The conditions below show the live state.
         `${service.name}  ${service.image}  ×${service.replicas}${status.applied.roles[service.name] === 'completed' ? '  one-shot' : ''}`,
       ]);
   } else rows.push(['deployed', 'never']);
+  if (status.swarm) rows.push(...formatSwarm(io, status.swarm));
   if (status.attempt) {
     const { count, revision, lastFault } = status.attempt;
     rows.push([
@@ -93,6 +95,18 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
     ...rows.map(([key, text]) => `${key.padEnd(9)} ${text}`),
     ...(status.conditions.length > 0 ? ['', formatConditions(status.conditions, nowMs)] : []),
   ].join('\n');
+}
+
+function formatSwarm(io: Painter, { services, error }: SwarmStatus): [string, string][] {
+  if (error) return [['tasks', io.paint('yellow', `unknown: ${oneLine(error.message)}`)]];
+  if (services.length === 0) return [['tasks', io.paint('red', 'none: the Swarm has no service of this stack')]];
+  return services.flatMap(({ service, image, mode, running, desired, tasks }): [string, string][] => [
+    ['service', `${service}  ${image}  ${running}/${desired} running${mode === 'replicated' ? '' : `  ${mode}`}`],
+    ...tasks.map(({ name, node, state, error }): [string, string] => [
+      '  task',
+      `${name}  ${oneLine(node ?? '-')}  ${error === null ? state : io.paint('red', `${state}: ${oneLine(error)}`)}`,
+    ]),
+  ]);
 }
 
 export const formatElapsed = (ms: number): string => (ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : formatAge(ms));

@@ -3,6 +3,7 @@
 // resolved with the values.
 import { digestDesired } from '../render/desired-digest.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
+import { rebaseSwarm } from './rebase-swarm.ts';
 
 /** Matches no real digest. Otherwise a branch could replace a reference with a guess, and see if it is in sync. */
 const UNKNOWN = '~unknown';
@@ -67,8 +68,10 @@ function rebaseResource<T extends { readonly hash: string }>(versions: Versions<
 }
 
 export function rebaseDesired(versions: Versions<Desired>): Desired {
+  const { applied, baseline, proposed } = select(versions, 'swarm');
   const rebased = {
     ...versions.proposed,
+    ...(applied && baseline && proposed ? { swarm: rebaseSwarm(applied, baseline, proposed) } : {}),
     services: rebaseList(select(versions, 'services'), 'name', rebaseService),
     networks: rebaseList(select(versions, 'networks'), 'key', rebaseResource),
     volumes: rebaseList(select(versions, 'volumes'), 'key', rebaseResource),

@@ -38,6 +38,7 @@ export const FAULT_REASONS = {
   SWARM_FILE_MISSING: 'Failed',
   NETWORK_CONFLICT: 'Conflict',
   NETWORK_IN_USE: 'Conflict',
+  RUNTIME_CHANGED: 'Conflict',
   NODE_CHANGED: 'Conflict',
   STACK_RENAMED: 'Conflict',
   PROJECT_CONFLICT: 'Conflict',

@@ -17,6 +17,11 @@ export function listInventory({ store, state }: Pick<Dependencies, 'store' | 'st
   return [...applied, ...installing.filter((record) => !applied.some((other) => other.stack === record.stack))];
 }
 
+export const findInInventory = (
+  { store, state }: Pick<Dependencies, 'store' | 'state'>,
+  stack: string,
+): Applied | null => store.applied(stack) ?? state.stack.installing.get(stack);
+
 /** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
 export const isInInventory = (deps: Pick<Dependencies, 'store' | 'state'>, stack: string): boolean =>
   listInventory(deps).some((record) => record.stack === stack);

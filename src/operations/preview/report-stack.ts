@@ -1,6 +1,6 @@
 // Describes the preview of one stack, leaving out what came from the host.
 import type { Change } from '../../core/diff/change.ts';
-import { listProjectContainers } from '../../core/diff/containers.ts';
+import { listWorkloads } from '../../core/diff/workloads.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { StackReport } from '../../core/markdown/plan.ts';
 import { plural } from '../../core/plural.ts';
@@ -40,10 +40,19 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
   const fault = evaluation.kind === 'refused' ? evaluation.fault : null;
   const evaluated = getEvaluatedStack(evaluation);
   if (fault?.code === 'NOT_PREVIEWED') return reportNotPreviewed(name, fault.message);
+  if (fault?.code === 'RUNTIME_CHANGED') {
+    // The fault's own message names hosts and containers.
+    const summary = 'the stack exists or has data under another `runtime`';
+    return {
+      name,
+      outcome: 'blocked',
+      diagnostics: [{ severity: 'error', code: fault.code, summary, help: fault.help }],
+    };
+  }
   if (!evaluated) return reportNotPreviewed(name, `it could not be resolved (${fault?.code})`);
   const { applied, index, resolved } = evaluated;
   // Whether such containers match would confirm a guess of their environment.
-  if (!applied && listProjectContainers(index, resolved.desired.project).length > 0)
+  if (!applied && listWorkloads(index, resolved.desired.project).length > 0)
     return fault?.code === 'PROJECT_CONFLICT'
       ? { name, outcome: 'blocked', diagnostics: [describeFault(fault)] }
       : reportNotPreviewed(name, 'it has containers that no finished deploy created');
@@ -119,7 +128,9 @@ export function reportRemoval(name: string, applied: Applied | undefined): Stack
   return {
     name,
     outcome: 'removed',
-    notes: [`The containers of ${services.map((service) => service.name).join(', ')} and the networks are removed.`],
+    notes: [
+      `The ${applied.runtime === 'swarm' ? 'services' : 'containers of'} ${services.map((service) => service.name).join(', ')} and the networks are removed.`,
+    ],
     warnings: listUsedVolumes(applied.desired).map(
       (volume) => `volume ${volume} is no longer mounted; its data is kept`,
     ),

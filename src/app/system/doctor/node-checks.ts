@@ -6,11 +6,17 @@ import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import { type CheckResult, toFailedCheck } from './check-result.ts';
+import { checkSwarm } from './swarm-check.ts';
 
 export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
-  // The fleet shows whether `local` is needed. The `source` check reports an unreadable one.
-  const snapshot = ctx.nodeNames.length > 1 ? await readCurrentFleet(ctx).catch(() => null) : null;
-  return await Promise.all(listNodesInUse(ctx, snapshot?.fleet).map((node) => checkNode(ctx, node, signal)));
+  // The fleet shows whether `local` and a Swarm are needed. The `source` check reports an unreadable one.
+  const snapshot = await readCurrentFleet(ctx).catch(() => null);
+  const nodes = listNodesInUse(ctx, snapshot?.fleet);
+  const managers = nodes.filter((node) => ctx.nodeNames.includes(node) && ctx.forNode(node).observer.usesSwarm());
+  return await Promise.all([
+    ...nodes.map((node) => checkNode(ctx, node, signal)),
+    ...managers.map((node) => checkSwarm(ctx.forNode(node), node === LOCAL_NODE ? 'swarm' : `swarm ${node}`)),
+  ]);
 }
 
 async function checkNode(ctx: OperationContext, node: string, signal: AbortSignal): Promise<CheckResult> {

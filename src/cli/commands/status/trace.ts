@@ -5,20 +5,33 @@ import { formatTable } from '../../views/table.ts';
 export const command: Command = {
   path: ['trace'],
   summary: 'trace a container to its stack, commit and signer',
+  details: 'On Swarm, CONTAINER may also be the name of a service or the ID of a task.',
   usage: 'STACK|CONTAINER',
   example: 'windlass trace shop-web-1',
   arity: [1, 1],
   async run({ io, json, args, openApp }) {
     const traced = await (await openApp('state')).stacks.trace({ subject: args[0] ?? '' });
+    const hasTasks = traced.some(({ task }) => task !== undefined);
     if (json) io.json(traced);
     else
       io.print(
         formatTable(
-          ['CONTAINER', 'SERVICE', 'STACK', 'IMAGE', 'COMMIT', 'SIGNER', 'AUTHOR', 'SUBJECT'],
+          [
+            'CONTAINER',
+            'SERVICE',
+            'STACK',
+            ...(hasTasks ? ['SWARM NODE'] : []),
+            'IMAGE',
+            'COMMIT',
+            'SIGNER',
+            'AUTHOR',
+            'SUBJECT',
+          ],
           traced.map((entry) => [
             entry.container,
             entry.service,
             entry.stack || '(unmanaged)',
+            ...(hasTasks ? [entry.swarmNode ?? '-'] : []),
             entry.image,
             entry.revision.slice(0, 12) || '-',
             entry.signer ?? '-',

@@ -1,0 +1,32 @@
+// The input and results of the manual commands that each runtime implements.
+
+export type LifecycleAction = 'start' | 'stop' | 'restart';
+
+export interface RunStateRequest {
+  readonly stack: string;
+  readonly action: LifecycleAction;
+  readonly signal: AbortSignal;
+  /** Called after all checks, before the first change. */
+  beforeChange(): void;
+  /** Called once every change is made. A runtime may then still wait for its effect. */
+  afterChange(): void;
+}
+
+export interface RunStateChange {
+  /** The names of the affected containers. */
+  readonly containers: readonly string[];
+  /** Why Compose's `post_start` and `pre_stop` hooks were skipped. Null if they ran or none are declared. */
+  readonly unhooked: string | null;
+}
+
+export interface LogRequest {
+  readonly stack: string;
+  readonly service: string | undefined;
+  /** The number of past lines per container. */
+  readonly tail: number;
+  readonly follow: boolean;
+  /** Ends the request without an error. */
+  readonly signal: AbortSignal;
+  onLine(container: string, line: string): void;
+  note(line: string): void;
+}
