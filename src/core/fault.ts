@@ -313,6 +313,14 @@ export const FAULTS = {
     retry: 'manual',
     help: 'run the controller as root on the Docker host, or pull an image with GNU tar and set it as `archives.helperImage` in windlass.yaml',
   },
+  SWARM_NODE_UNKNOWN: {
+    retry: 'manual',
+    help: "add that host's engine to `nodes` in the controller's windlass.yaml, under any name, and restart the controller",
+  },
+  VOLUME_AMBIGUOUS: {
+    retry: 'manual',
+    help: "pin the volume's services to the node that holds the data with `deploy.placement.constraints`, or add the volume to `backup.volumes.exclude`",
+  },
   SIGNING_FAILED: {
     retry: 'manual',
     help: 'see the git output above; `ssh-add -l` or `gpg --list-secret-keys` lists your signing keys. Nothing was pushed',

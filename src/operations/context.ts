@@ -3,6 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
+import type { Payloads } from '../ports/payloads.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
 import { fenceDependencies } from './fenced-ports.ts';
@@ -22,6 +23,8 @@ interface SharedServices {
   readonly reader: FleetReader;
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
+  /** The context from which `withPayloads` derived these. */
+  readonly unrouted?: OperationContext;
 }
 
 export class OperationContext {
@@ -35,7 +38,7 @@ export class OperationContext {
   readonly observer: EngineObserver;
   readonly #shared: SharedServices;
 
-  /** `shared` is passed only by `forNode`. */
+  /** `shared` is passed only by `forNode` and `withPayloads`. */
   constructor(unfenced: Dependencies, shared?: SharedServices) {
     const fenced = fenceDependencies(unfenced);
     const deps = shared ? fenced : withRestoredStacks(fenced);
@@ -71,6 +74,17 @@ export class OperationContext {
     const ports = this.deps.nodePorts?.get(node);
     if (!ports) throw new Fault('NODE_UNKNOWN', `node ${node} is not configured`, { data: { node } });
     return new OperationContext({ ...this.deps, ...ports, node }, this.#shared);
+  }
+
+  /** Returns a context of this node that reaches volumes through `payloads`, which may act on other nodes. */
+  withPayloads(payloads: Payloads): OperationContext {
+    const shared = { ...this.#shared, contexts: new Map(), unrouted: this.unrouted };
+    return new OperationContext({ ...this.deps, payloads }, shared);
+  }
+
+  /** The context of this node whose payloads act on the node itself. */
+  get unrouted(): OperationContext {
+    return this.#shared.unrouted?.forNode(this.node.name) ?? this;
   }
 
   /** Returns the context of a stack's node. A string is the stack's ID. */

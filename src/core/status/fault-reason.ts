@@ -101,6 +101,8 @@ export const FAULT_REASONS = {
   PAYLOAD_HOSTILE: 'Failed',
   PAYLOAD_UNVERIFIED: 'Failed',
   PAYLOAD_NO_WAY: 'Failed',
+  SWARM_NODE_UNKNOWN: 'Failed',
+  VOLUME_AMBIGUOUS: 'Failed',
   SIGNING_FAILED: 'Failed',
   CLONE_REFUSED: 'Failed',
   REMOTE_FAILED: 'Failed',

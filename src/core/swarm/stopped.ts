@@ -1,5 +1,6 @@
 // Stops and starts a service through its spec, because Swarm has no such commands. The spec itself remembers how the
 // service ran, so a crash between the two loses nothing.
+import { listConstraints } from './constraints.ts';
 import type { ServiceSpec } from './objects.ts';
 
 /** The replica count that the service had when it was stopped. */
@@ -7,9 +8,7 @@ const STOPPED_LABEL = 'dev.windlass.stopped-replicas';
 /** A global service has no replica count, so it gets a constraint that no node meets. */
 const NO_NODE = 'node.id==windlass-stopped';
 
-const listConstraints = (spec: ServiceSpec): readonly string[] => spec.TaskTemplate.Placement?.Constraints ?? [];
-
-function withConstraints(spec: ServiceSpec, constraints: readonly string[]): ServiceSpec {
+export function withConstraints(spec: ServiceSpec, constraints: readonly string[]): ServiceSpec {
   const { Constraints: _before, ...rest } = spec.TaskTemplate.Placement ?? {};
   const Placement = constraints.length > 0 ? { ...rest, Constraints: constraints } : rest;
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } };

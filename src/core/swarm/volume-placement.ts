@@ -1,0 +1,97 @@
+// Decides which node of a Swarm holds the data of a volume. Every node has its own volume of a name, and Swarm creates an
+// empty one wherever a task starts, so the name alone says nothing.
+import { Fault } from '../fault.ts';
+import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
+import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
+import { toStartedSpec } from './stopped.ts';
+
+const ENDED_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'orphaned', 'remove']);
+const NETWORK_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/;
+
+export const hasTaskEnded = ({ Status }: SwarmTask): boolean => ENDED_STATES.has(Status.State);
+
+export const listVolumeMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount & { readonly Source: string })[] =>
+  (ContainerSpec?.Mounts ?? []).flatMap((mount) =>
+    mount.Type === 'volume' && mount.Source ? [{ ...mount, Source: mount.Source }] : [],
+  );
+
+export const mountsVolume = (spec: TaskSpec, name: string): boolean =>
+  listVolumeMounts(spec).some(({ Source }) => Source === name);
+
+/** A `shared` volume has the same data on every node. A `plugin` may or may not. */
+export function classifyVolume({ VolumeOptions }: Mount): 'local' | 'shared' | 'tmpfs' | 'plugin' {
+  const { DriverConfig } = (VolumeOptions ?? {}) as {
+    readonly DriverConfig?: { readonly Name?: string; readonly Options?: Readonly<Record<string, string>> };
+  };
+  if ((DriverConfig?.Name || 'local') !== 'local') return 'plugin';
+  const type = DriverConfig?.Options?.['type'] ?? '';
+  return type === 'tmpfs' ? 'tmpfs' : NETWORK_FILE_SYSTEMS.test(type) ? 'shared' : 'local';
+}
+
+/** Leaves out the constraint with which a global service is stopped. */
+export const listDeclaredConstraints = (spec: ServiceSpec): readonly string[] =>
+  listConstraints(toStartedSpec(spec) ?? spec);
+
+export interface VolumeUse {
+  readonly name: string;
+  /** The services that mount the volume. One that is not deployed yet has no ID. */
+  readonly users: readonly { readonly ID?: string; readonly Spec: ServiceSpec }[];
+  /** What each node has under this name, by node ID. A node that could not be asked has no entry. */
+  readonly copies: ReadonlyMap<string, 'missing' | 'empty' | 'filled'>;
+}
+
+export interface VolumePlacement {
+  readonly swarmNode: SwarmNode;
+  /** Constraints keep every user of the volume on this node. */
+  readonly isPinned: boolean;
+  /** The node is only one of those through which the data can be reached. */
+  readonly isShared: boolean;
+}
+
+export const formatNodes = (nodes: readonly SwarmNode[]): string => nodes.map(getHostname).sort().join(', ');
+
+const ambiguous = (volume: string, cause: string, why: string): Fault =>
+  new Fault('VOLUME_AMBIGUOUS', `cannot tell which node holds volume ${volume}: ${why}`, { data: { volume, cause } });
+
+/** Returns VOLUME_AMBIGUOUS instead of a guess. */
+export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlacement | Fault {
+  const { name, users, copies } = use;
+  const findNodes = (tasks: readonly SwarmTask[]): readonly SwarmNode[] =>
+    swarm.nodes.filter(({ ID }) => tasks.some(({ NodeID }) => NodeID === ID));
+  const tasks = swarm.tasks.filter(
+    ({ ServiceID, Spec }) => users.some(({ ID }) => ID === ServiceID) && mountsVolume(Spec, name),
+  );
+  const running = findNodes(tasks.filter((task) => task.DesiredState === 'running' && !hasTaskEnded(task)));
+  const pins = users.map(({ Spec }) => findPinnedNode(swarm.nodes, listDeclaredConstraints(Spec)));
+  const known = [...new Set([...running, ...pins.filter((node) => node !== null)])];
+  const isPinned = known.length === 1 && !pins.includes(null);
+  const mounts = users.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate)).filter((m) => m.Source === name);
+  if (!isPinned && mounts.every((mount) => classifyVolume(mount) === 'shared')) {
+    const hasVolume = ({ ID }: SwarmNode): boolean => (copies.get(ID) ?? 'missing') !== 'missing';
+    const swarmNode = [...known, ...swarm.nodes].find(hasVolume) ?? known[0];
+    if (swarmNode) return { swarmNode, isPinned, isShared: true };
+  }
+  const unpinned = users.filter((_, index) => pins[index] === null).map(({ Spec }) => Spec);
+  const global = unpinned.find(({ Mode }) => Mode?.Global ?? Mode?.GlobalJob);
+  if (global) return ambiguous(name, 'global', `service ${global.Name} is global, so each node has its own`);
+  const [swarmNode] = known;
+  if (known.length > 1) return ambiguous(name, 'several-nodes', `tasks use it on ${formatNodes(known)}`);
+  if (!swarmNode) {
+    const service = unpinned[0];
+    const isUnsatisfied = service && listEligibleNodes(swarm.nodes, listDeclaredConstraints(service)).length === 0;
+    const why = isUnsatisfied ? 'no node meets its constraints' : 'no constraint pins it to one node';
+    return ambiguous(name, 'not-running', `service ${service?.Name} has no running task, and ${why}`);
+  }
+  if (isPinned) return { swarmNode, isPinned, isShared: false };
+  // Swarm keeps only the last few tasks, so the nodes' own volumes are evidence too.
+  const earlier = findNodes(tasks.filter(({ Status }) => Status.State !== 'rejected'));
+  const others = swarm.nodes.filter(
+    (node) => node !== swarmNode && (copies.has(node.ID) ? copies.get(node.ID) === 'filled' : earlier.includes(node)),
+  );
+  if (others.length === 0) return { swarmNode, isPinned, isShared: false };
+  return ambiguous(
+    name,
+    'left-behind',
+    `service ${unpinned[0]?.Name} runs on ${getHostname(swarmNode)} now, but may have left its data on ${formatNodes(others)}`,
+  );
+}

@@ -1,0 +1,75 @@
+// Locates the named volumes of a Swarm stack. It only inspects them: mounting one would create it.
+import { Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { NAMESPACE_LABEL, type ObservedSwarm } from '../../../core/swarm/objects.ts';
+import {
+  listVolumeMounts,
+  mountsVolume,
+  placeVolume,
+  type VolumePlacement,
+  type VolumeUse,
+} from '../../../core/swarm/volume-placement.ts';
+import type { OperationContext } from '../../context.ts';
+import { type ClusterEngines, createMissingNodeFault, listClusterEngines } from './cluster-nodes.ts';
+
+export interface VolumeLocation extends VolumePlacement {
+  /** The context of the configured node, or the reason why there is none. */
+  readonly holder: OperationContext | Fault;
+}
+
+export interface LocatedVolumes {
+  readonly swarm: ObservedSwarm;
+  readonly engines: ClusterEngines;
+  /** By the volume's name. A volume that no service mounts has no entry. */
+  readonly volumes: ReadonlyMap<string, VolumeLocation | Fault>;
+}
+
+/** `ctx` is that of the stack's node. A deployed service counts as it is, and any other as it is declared. */
+export async function locateVolumes(
+  ctx: OperationContext,
+  desired: Pick<Desired, 'project' | 'swarm'>,
+  signal: AbortSignal,
+): Promise<LocatedVolumes> {
+  const swarm = await ctx.deps.swarm.observe(signal);
+  const deployed = swarm.services.filter(({ Spec }) => Spec.Labels?.[NAMESPACE_LABEL] === desired.project);
+  const declared = (desired.swarm?.services ?? []).map(({ spec }) => ({ Spec: spec }));
+  const listMounted = (services: VolumeUse['users']): readonly string[] =>
+    services.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate).map(({ Source }) => Source));
+  const names = new Set([...listMounted(deployed), ...listMounted(declared)]);
+  const engines = await listClusterEngines(ctx, swarm, signal, names.size === 0 ? [] : undefined);
+  const volumes = new Map<string, VolumeLocation | Fault>();
+  for (const name of names) {
+    const selectUsers = (services: VolumeUse['users']) =>
+      services.filter(({ Spec }) => mountsVolume(Spec.TaskTemplate, name));
+    const users = selectUsers(listMounted(deployed).includes(name) ? deployed : declared);
+    let placed = placeVolume(swarm, { name, users, copies: new Map() });
+    if (placed instanceof Fault || !placed.isPinned)
+      placed = placeVolume(swarm, { name, users, copies: await inspectCopies(engines, name, signal) });
+    if (placed instanceof Fault) volumes.set(name, placed);
+    else {
+      const { ID } = placed.swarmNode;
+      const holder = engines.contexts.get(ID) ?? createMissingNodeFault(swarm, engines, ID, `holds volume ${name}`);
+      volumes.set(name, { ...placed, holder });
+    }
+  }
+  return { swarm, engines, volumes };
+}
+
+/** A volume whose contents cannot be seen counts as filled. */
+export async function inspectCopies(
+  { contexts }: ClusterEngines,
+  name: string,
+  signal: AbortSignal,
+): Promise<VolumeUse['copies']> {
+  const copies = new Map<string, 'missing' | 'empty' | 'filled'>();
+  for (const [id, { deps }] of contexts) {
+    if (!deps.payloads) continue;
+    if ((await deps.payloads.inspectVolume(name, signal)) === null) copies.set(id, 'missing');
+    else {
+      const contents = await deps.payloads.findContents({ kind: 'volume', name }, signal).catch(() => 'unknown');
+      copies.set(id, contents === 'empty' ? 'empty' : 'filled');
+    }
+  }
+  signal.throwIfAborted();
+  return copies;
+}
