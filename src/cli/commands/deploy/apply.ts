@@ -27,7 +27,7 @@ export const command: Command = {
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     'without-data': {
       type: 'boolean',
-      help: 'deploy new stacks without waiting for their approved restore, and named ones without the data on their former node',
+      help: 'deploy new stacks without waiting for their approved restore, and named ones without the data on their former node or runtime',
     },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,

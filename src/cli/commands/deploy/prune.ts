@@ -8,7 +8,7 @@ export const command: Command = {
   path: ['prune'],
   summary: 'uninstall stacks that were removed from git',
   details:
-    'Prints the stacks and a digest of that list. Pass the digest to --confirm to uninstall them. Volumes are never removed.',
+    'Prints the stacks and a digest of that list. Pass the digest to --confirm to uninstall them. Volumes are never removed. A stack whose `runtime` changed in git can be pruned by name.',
   usage: '[STACK…]',
   example: 'windlass prune --confirm 0123456789abcdef',
   arity: [0, 100],
