@@ -46,6 +46,7 @@ import {
   type OutgoingStacks,
 } from './port-and-name-conflicts.ts';
 import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-stacks.ts';
+import { assertSameRuntime, checkRuntimeData } from './runtime-change.ts';
 import { checkStrandedData } from './stranded-data.ts';
 
 export class StackEvaluator {
@@ -102,7 +103,8 @@ export class StackEvaluator {
         evaluation.kind === 'evaluated'
           ? ((fleetOutgoing.startsEmpty?.includes(evaluation.name)
               ? null
-              : await checkNodeChange(this.#deps, (node) => this.#fleet.forNode(node).deps, evaluation)) ??
+              : ((await checkNodeChange(this.#deps, (node) => this.#fleet.forNode(node).deps, evaluation)) ??
+                (await checkRuntimeData(this.#deps, evaluation)))) ??
             renames.get(evaluation.name) ??
             (conflicts.has(evaluation.name) ? null : checkSecondCopy(this.#deps, evaluation, leaving)) ??
             (await checkStrandedData(this.#deps, evaluation)) ??
@@ -220,6 +222,7 @@ export class StackEvaluator {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
       await recordDeclaredVolumes(this.#deps, this.#resolver, name);
       resolved = await this.#resolver.resolve(stack, snapshot);
+      await assertSameRuntime(this.#deps, stack, resolved.desired, index);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {
