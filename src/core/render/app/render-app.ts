@@ -10,6 +10,7 @@ import { type Checked, checkText } from '../../spec/validate/check-document.ts';
 import { parseDocument, stringifyDocument } from '../../spec/yaml.ts';
 import type { VolumeOwner } from '../../state/desired.ts';
 import { findTokens } from '../secrets/token.ts';
+import { adaptToSwarm } from './adapt-to-swarm.ts';
 import { renderTemplate } from './template.ts';
 import {
   buildTemplateContext,
@@ -177,7 +178,9 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
     if (service.scale !== undefined) service.scale = count;
   }
   const { name: _project, ...rest } = project;
-  const text = stringifyDocument(tokenizeLiteralRefs({ ...rest, services: renderedServices }, stack, tokenizer));
+  const file = { ...rest, services: renderedServices };
+  const adapted = stack.runtime === 'swarm' ? adaptToSwarm(file) : file;
+  const text = stringifyDocument(tokenizeLiteralRefs(adapted, stack, tokenizer));
   const used = new Set(findTokens(text));
   return {
     text,

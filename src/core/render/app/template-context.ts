@@ -140,7 +140,13 @@ export function buildTemplateContext(
         : renderProvidedValues(provider, declaration.interface, stack, fleet, tokenizer, errors, reader, depth);
   }
   return {
-    stack: { name: getProjectName(stack.name), node: stack.node, group: stack.group, replicas: stack.replicas },
+    stack: {
+      name: getProjectName(stack.name),
+      node: stack.node,
+      runtime: stack.runtime,
+      group: stack.group,
+      replicas: stack.replicas,
+    },
     app: { name: app.name, version: spec.version },
     version: app.version,
     vars,
