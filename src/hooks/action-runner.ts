@@ -212,8 +212,9 @@ export class ActionRunner {
   ): Promise<void> {
     if (action.kind !== 'job' || action.job.context !== 'container' || tries === 0) return;
     const { success, failure } = action.job.deleteAfter;
-    if (!(isSuccessful(result) ? success : failure) || mayStillBeRunning(this.#session, action)) return;
     const { clock, ports } = this.#session.deps;
+    const isKept = !ports.removesEveryJob && !(isSuccessful(result) ? success : failure);
+    if (isKept || mayStillBeRunning(this.#session, action)) return;
     const { killMs } = this.#session.limits;
     const name = jobContainerName(this.#session.state.run, action, tries);
     await withDeadline({

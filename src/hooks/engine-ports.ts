@@ -8,6 +8,7 @@ import type { ObservedContainer } from '../core/state/observed.ts';
 import type { ContainerEngine } from '../ports/container-engine.ts';
 import type { HookPorts, HttpResponse } from '../ports/hooks.ts';
 import type { JobRunner } from '../ports/job-runner.ts';
+import { endMarkedCommand, runMarkedCommand } from './marked-command.ts';
 import { withReplicas } from './model-replicas.ts';
 
 export interface HookAdapters {
@@ -34,7 +35,6 @@ export interface HookStack {
   backup?(reason: string, signal: AbortSignal): Promise<void>;
 }
 
-const EXEC_MARKER_VARIABLE = 'WINDLASS_HOOK';
 const ALIVE = new Set(['running', 'restarting', 'paused']);
 
 export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookPorts {
@@ -70,17 +70,9 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     }
   }
 
-  /** Without this check, a misspelled service would look like one with no replicas. */
-  function assertServiceExists(service: string): void {
-    if ([desired, stack.jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service)))
-      return;
-    if (stack.extraServices?.includes(service)) return;
-    throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
-  }
-
   /** Stops and starts existing containers to preserve their data. Compose creates only those that are missing. */
   async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
-    assertServiceExists(service);
+    assertServiceExists(stack, service);
     const existing = await listContainers(service, signal);
     const missing = count - filterAlive(existing).length;
     if (missing < 0) return stopSurplus(service, count, signal);
@@ -108,8 +100,9 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
   }
 
   return {
+    ...createControllerPorts(adapters, stack),
     async replicas(service, signal) {
-      assertServiceExists(service);
+      assertServiceExists(stack, service);
       return filterAlive(await listContainers(service, signal)).length;
     },
     scale,
@@ -130,7 +123,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
       return definition !== undefined && hasCompleted(definition, containers);
     },
     async unhealthy(services, signal) {
-      services?.forEach(assertServiceExists);
+      for (const service of services ?? []) assertServiceExists(stack, service);
       const containers = await listContainers(null, signal);
       const filterByService = (name: string) => containers.filter((container) => container.service === name);
       const isHealthy = (name: string) => {
@@ -186,23 +179,31 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     killJob: (name, signal) => oneShots.kill(name, signal),
     removeJob: (name, signal) => oneShots.remove(name, signal),
 
-    async exec({ service, command, user, environment, mark }, onLine, signal) {
-      const { id } = await findRunningContainer(service, signal);
-      const { exitCode, timedOut } = await runtime.exec(id, {
-        command,
-        ...(user === null ? {} : { user }),
-        environment: { ...(await stack.resolveSecrets(environment)), [EXEC_MARKER_VARIABLE]: mark },
-        signal,
-        onLine,
-      });
-      if (timedOut) signal.throwIfAborted();
-      return exitCode;
+    async exec(request, onLine, signal) {
+      const { id } = await findRunningContainer(request.service, signal);
+      const environment = await stack.resolveSecrets(request.environment);
+      return runMarkedCommand(runtime, id, { ...request, environment }, onLine, signal);
     },
     async endExec({ service, mark }, signal) {
       for (const { id } of filterAlive(await listContainers(service, signal)))
-        await runtime.endMarked(id, `${EXEC_MARKER_VARIABLE}=${mark}`, signal);
+        await endMarkedCommand(runtime, id, mark, signal);
     },
+  };
+}
 
+/** Without this check, a misspelled service would look like one with no replicas. */
+export function assertServiceExists({ desired, jobs, extraServices }: HookStack, service: string): void {
+  if ([desired, jobs.desired].some(({ services }) => services.some((candidate) => candidate.name === service))) return;
+  if (extraServices?.includes(service)) return;
+  throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
+}
+
+/** The ports that the controller serves itself, whatever the stack's runtime is. */
+export function createControllerPorts(
+  adapters: Pick<HookAdapters, 'http'>,
+  stack: HookStack,
+): Pick<HookPorts, 'http' | 'backup'> {
+  return {
     async http(call, signal) {
       const { url = call.url, body = '' } = await stack.resolveSecrets({ url: call.url, body: call.body ?? '' });
       const headers = await stack.resolveSecrets(call.headers);

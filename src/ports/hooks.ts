@@ -55,6 +55,8 @@ export interface HookPorts {
    */
   unhealthy(services: readonly string[] | null, signal: AbortSignal): Promise<readonly string[]>;
 
+  /** A finished job could start again, so it is removed once its result is stored, whatever its `delete_policy`. */
+  readonly removesEveryJob?: true;
   /** Removes the containers of earlier attempts, then creates and starts the job. Idempotent for the same name. */
   startJob(request: JobRequest, signal: AbortSignal): Promise<void>;
   /** Streams the job's output from the start and returns its exit code. Aborting leaves the container running. */

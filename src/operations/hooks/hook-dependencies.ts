@@ -6,7 +6,6 @@ import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Model } from '../../core/state/desired.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
-import { createHookPorts } from '../../hooks/engine-ports.ts';
 import type { HookDeps } from '../../hooks/run.ts';
 import { createClusterResolver } from '../../refs/cluster.ts';
 import { createDnsResolver } from '../../refs/dns.ts';
@@ -24,6 +23,8 @@ import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
 import { assertReachesNode } from './loopback-url.ts';
+import { createRuntimePorts } from './runtime-ports.ts';
+import { findTaskContainer, readClusterFacts } from './swarm-refs.ts';
 import { isOneShot } from './validate-references.ts';
 
 /**
@@ -36,7 +37,7 @@ export function createRestoreOnlyDeps(
   note: HookDeps['note'],
 ): HookDeps {
   const ctx = parent.forStack(run.stack);
-  const { clock, state, engine: runtime, jobs: oneShots, redact } = ctx.deps;
+  const { clock, state, redact } = ctx.deps;
   const deployed = listInventory(ctx.deps).find((applied) => applied.stack === run.stack);
   const desired = deployed?.desired ?? {
     stack: run.stack,
@@ -65,12 +66,10 @@ export function createRestoreOnlyDeps(
     clock,
     redact,
     journal: state.hookJournal,
-    ports: createHookPorts(
-      {
-        engine: runtime,
-        jobs: oneShots,
-        http: () => Promise.reject(new Error('HTTP requests are unavailable while restoring replica counts')),
-      },
+    ports: createRuntimePorts(
+      ctx,
+      (deployed ?? state.stack.installing.get(run.stack))?.runtime,
+      () => Promise.reject(new Error('HTTP requests are unavailable while restoring replica counts')),
       {
         home: getStacksDir(ctx.deps.settings.stateDir),
         desired,
@@ -101,7 +100,7 @@ export function createHookDeps(
 ): HookDeps {
   const ctx = parent.forStack(subject.stack);
   const { deps } = ctx;
-  const { clock, store, state, engine: runtime, jobs: oneShots, net, settings, redact } = deps;
+  const { clock, store, state, engine: runtime, net, settings, redact } = deps;
   const { stack, snapshot, resolved } = subject;
   const applied = store.applied(stack.name);
   // The deployed revision is resolved again only if one of its containers must be created.
@@ -118,14 +117,12 @@ export function createHookDeps(
     clock,
     redact,
     journal: state.hookJournal,
-    ports: createHookPorts(
-      {
-        engine: runtime,
-        jobs: oneShots,
-        async http(call, signal) {
-          await assertReachesNode(deps, resolved.desired, call.url);
-          return net.http(call, signal);
-        },
+    ports: createRuntimePorts(
+      ctx,
+      stack.runtime,
+      async (call, signal) => {
+        await assertReachesNode(deps, resolved.desired, call.url);
+        return net.http(call, signal);
       },
       {
         home: getStacksDir(settings.stateDir),
@@ -158,10 +155,14 @@ export function createHookDeps(
         const facts = getNodeFacts(ctx.deps, stack.node);
         return facts.hostname ? facts : { ...facts, hostname: (await runtime.info()).name };
       }),
-      cluster: createClusterResolver(() => ({
-        'node-count': new Set([...listNodesInUse(ctx), stack.node]).size,
-        'leader-ip': settings.nodes['local']?.ip ?? '',
-      })),
+      cluster: createClusterResolver(async () =>
+        stack.runtime === 'swarm'
+          ? readClusterFacts(await deps.swarm.observe())
+          : {
+              'node-count': new Set([...listNodesInUse(ctx), stack.node]).size,
+              'leader-ip': settings.nodes['local']?.ip ?? '',
+            },
+      ),
       dns: createDnsResolver((name, kind) => net.lookup(name, kind)),
       stack: stackRefs({
         exists: (name) => findStack(name) !== null,
@@ -169,6 +170,8 @@ export function createHookDeps(
         async containerId(name, service) {
           const id = findStack(name) ?? name;
           const project = store.applied(id)?.project ?? getProjectName(id);
+          if ((snapshot.fleet.stacks.get(id) ?? store.applied(id))?.runtime === 'swarm')
+            return findTaskContainer(await ctx.forStack(id).deps.swarm.observe(), project, service);
           const { containers } = (await ctx.forStack(id).observer.observe('known')).observed;
           const running = containers.find(
             (container) =>

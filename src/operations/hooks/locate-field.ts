@@ -2,7 +2,7 @@
 import { Fault } from '../../core/fault.ts';
 import { findDeclaredPath } from '../../core/hook/plan-actions.ts';
 import { listDeclaredActions } from '../../core/render/hooks.ts';
-import type { Place } from '../../core/spec/diagnostic.ts';
+import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { HookPhase } from '../../core/spec/kinds/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { join } from '../../core/spec/repository-path.ts';
@@ -14,6 +14,9 @@ export type HookField = { readonly path: Path; readonly of: 'key' | 'value' } & 
   | { readonly in: 'action'; readonly phase: HookPhase; readonly id: string }
   | { readonly in: 'job'; readonly job: string }
 );
+
+/** A diagnostic whose file position has not been looked up yet. */
+export type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly location: HookField };
 
 /** Returns null if the document cannot be read. The caller then reports the error without an exact position. */
 export async function locateHookField(

@@ -12,15 +12,13 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { type HookField, locateHookField } from './locate-field.ts';
+import { type HookField, locateHookField, type UnlocatedDiagnostic } from './locate-field.ts';
+import { validateSwarmAction } from './validate-swarm.ts';
 
 const cache = new WeakMap<
   Desired,
   { readonly stack: LoadedStack; readonly atMs: number; readonly diagnostics: readonly Diagnostic[] }
 >();
-
-/** A diagnostic whose file position has not been looked up yet. */
-type UnlocatedDiagnostic = Omit<Diagnostic, 'place' | 'stack'> & { readonly location: HookField };
 
 /** Validates all phases before a deploy, so that an error does not first appear during a rollback or an uninstall. */
 export async function validateHooks(
@@ -36,7 +34,9 @@ export async function validateHooks(
   if (cached?.stack === stack && cached.atMs === atMs) return cached.diagnostics;
   const diagnostics = [
     ...checkRenderedHooks(stack, snapshot.fleet.stacks),
-    ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })),
+    ...(await validateHookReferences(deps, stack, snapshot, desired, { applied })).filter(
+      ({ severity }) => severity === 'error',
+    ),
   ];
   cache.set(desired, { stack, atMs, diagnostics });
   return diagnostics;
@@ -56,9 +56,16 @@ export async function validateHookReferences(
   const applied = deployed?.applied ?? null;
   const diagnostics = (Object.keys(stack.hooks) as HookPhase[]).flatMap((phase) =>
     flattenActions(renderHooks(stack, snapshot.fleet.stacks, phase).actions).flatMap((action) =>
-      validateAction(phase, action, desired, applied, deployed === null && isPrePhase(phase) ? 'warning' : 'error').map(
-        (diagnostic) => ({ ...diagnostic, where: `${phase}, action ${action.id} (${action.name})` }),
-      ),
+      [
+        ...validateAction(
+          phase,
+          action,
+          desired,
+          applied,
+          deployed === null && isPrePhase(phase) ? 'warning' : 'error',
+        ),
+        ...(desired.swarm ? validateSwarmAction(phase, action, desired.swarm) : []),
+      ].map((diagnostic) => ({ ...diagnostic, where: `${phase}, action ${action.id} (${action.name})` })),
     ),
   );
   const located = diagnostics.map(async ({ location, where, ...diagnostic }): Promise<Diagnostic> => {

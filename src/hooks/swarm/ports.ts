@@ -1,0 +1,140 @@
+// Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
+import { Fault } from '../../core/fault.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
+import { buildJobSpec } from '../../core/swarm/job-spec.ts';
+import { NAMESPACE_LABEL, type ObservedSwarm, type ServiceSpec, type SwarmService } from '../../core/swarm/objects.ts';
+import { unescapeModel } from '../../core/swarm/translate/values.ts';
+import { hasTaskEnded } from '../../core/swarm/volume-placement.ts';
+import type { HookPorts } from '../../ports/hooks.ts';
+import { assertServiceExists, createControllerPorts, type HookAdapters, type HookStack } from '../engine-ports.ts';
+import { type ExecCluster, endExec, exec } from './exec.ts';
+import { findJob, findJobService, killJob, removeJob, watchJob } from './jobs.ts';
+import { isOnDownNode, listTasks, pollCluster } from './tasks.ts';
+
+export interface SwarmHookAdapters extends ExecCluster, Pick<HookAdapters, 'http'> {
+  /** Creates a service, and first the networks, configs and secrets that it lacks. */
+  createService(spec: ServiceSpec, desired: Desired, model: Model, signal: AbortSignal): Promise<void>;
+  /** Constrains a job to the node that holds the data it mounts. Throws if that node is not certain. */
+  placeJob(spec: ServiceSpec, desired: Desired, signal: AbortSignal): Promise<ServiceSpec>;
+}
+
+export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStack): HookPorts {
+  const { swarm } = cluster;
+  const { desired } = stack;
+
+  const findService = ({ services }: ObservedSwarm, key: string): SwarmService | undefined =>
+    services.find(
+      ({ Spec }) => Spec.Name === `${desired.project}_${key}` && Spec.Labels?.[NAMESPACE_LABEL] === desired.project,
+    );
+
+  async function createMissingService(service: string, count: number, signal: AbortSignal): Promise<void> {
+    const model = await stack.model(signal);
+    const spec = model.swarm?.services.get(service);
+    if (!spec) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
+    countReplicas(service, spec);
+    await cluster.createService(withReplicas(spec, count), desired, model, signal);
+  }
+
+  /** Returns once the surplus tasks have exited, because the next action may rely on that. */
+  async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
+    assertServiceExists(stack, service);
+    await pollCluster(cluster, signal, async (observed) => {
+      const found = findService(observed, service);
+      if (!found) {
+        if (count > 0) await createMissingService(service, count, signal);
+        return true;
+      }
+      if (countReplicas(service, found.Spec) !== count) {
+        // Do not abort this call. The manager could apply it after the count has been restored.
+        await swarm.updateService(found, withReplicas(found.Spec, count), new AbortController().signal);
+        return null;
+      }
+      const live = listTasks(observed, found.ID).filter((task) => !hasTaskEnded(task) && !isOnDownNode(observed, task));
+      return live.length <= count || null;
+    });
+  }
+
+  return {
+    ...createControllerPorts(cluster, stack),
+    async replicas(service, signal) {
+      assertServiceExists(stack, service);
+      const found = findService(await swarm.observe(signal), service);
+      return found ? countReplicas(service, found.Spec) : 0;
+    },
+    scale,
+    // Swarm removes surplus tasks itself, and a service in a job mode cannot be scaled at all.
+    numbers: async () => [],
+    removeOthers: async () => {},
+    hasFinished: async () => false,
+    async unhealthy(services, signal) {
+      for (const service of services ?? []) assertServiceExists(stack, service);
+      const observed = await swarm.observe(signal);
+      const names = services ?? desired.services.filter(({ replicas }) => replicas > 0).map(({ name }) => name);
+      return names.filter((name) => !isHealthy(observed, findService(observed, name)));
+    },
+
+    // Swarm runs a job again after a change of leader if its task has failed or has been forgotten.
+    removesEveryJob: true,
+    async startJob({ name, owner, job }, signal) {
+      const observed = await swarm.observe(signal);
+      if (findJobService(observed, name)) return;
+      const { desired } = stack.jobs;
+      for (const { Spec } of listJobServices(observed, desired.project)) {
+        if (Spec.Labels?.[JOB_LABELS.owner] !== owner || Spec.Labels[JOB_LABELS.home] !== stack.home) continue;
+        await killJob(cluster, Spec.Name, signal);
+        await removeJob(cluster, Spec.Name, signal);
+      }
+      const model = await stack.jobs.model(signal);
+      if (!model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
+      const spec = buildJobSpec({
+        name,
+        owner,
+        home: stack.home,
+        job: { ...job, environment: await stack.resolveSecrets(job.environment) },
+        desired,
+        model: model.swarm,
+        project: unescapeModel(JSON.parse(model.text)),
+      });
+      await cluster.createService(await cluster.placeJob(spec, desired, signal), desired, model, signal);
+    },
+    watchJob: (name, onLine, signal) => watchJob(cluster, name, onLine, signal),
+    findJob: (name, signal) => findJob(cluster, name, signal),
+    killJob: (name, signal) => killJob(cluster, name, signal),
+    removeJob: (name, signal) => removeJob(cluster, name, signal),
+
+    async exec(request, onLine, signal) {
+      const environment = await stack.resolveSecrets(request.environment);
+      const find = (observed: ObservedSwarm) => findService(observed, request.service);
+      return exec(cluster, find, { ...request, environment }, onLine, signal);
+    },
+    endExec: ({ service, mark }, signal) =>
+      endExec(cluster, (observed) => findService(observed, service), mark, signal),
+  };
+}
+
+const withReplicas = (spec: ServiceSpec, Replicas: number): ServiceSpec => ({
+  ...spec,
+  Mode: { Replicated: { Replicas } },
+});
+
+function countReplicas(service: string, { Mode }: ServiceSpec): number {
+  if (Mode?.Global || Mode?.GlobalJob || Mode?.ReplicatedJob)
+    throw new Fault('HOOK_FAILED', `cannot scale ${service}: its mode is not \`replicated\``, { data: { service } });
+  return Mode?.Replicated?.Replicas ?? 1;
+}
+
+/** Swarm reports a task as running only after its healthcheck has passed. A job is healthy once it has completed. */
+function isHealthy(observed: ObservedSwarm, service: SwarmService | undefined): boolean {
+  if (!service) return false;
+  const { Mode } = service.Spec;
+  const { DesiredTasks = 0, CompletedTasks = 0 } = service.ServiceStatus ?? {};
+  const tasks = listTasks(observed, service.ID);
+  if (Mode?.ReplicatedJob) return CompletedTasks >= (Mode.ReplicatedJob.TotalCompletions ?? 1);
+  if (Mode?.GlobalJob) return CompletedTasks > 0 && tasks.every(hasTaskEnded);
+  const wanted = Mode?.Replicated?.Replicas ?? DesiredTasks;
+  const running = tasks.filter(
+    (task) => task.DesiredState === 'running' && task.Status.State === 'running' && !isOnDownNode(observed, task),
+  );
+  return wanted > 0 && running.length >= wanted;
+}

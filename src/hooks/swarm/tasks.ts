@@ -1,0 +1,38 @@
+// Tells which tasks may still be doing work, and waits for changes in a cluster.
+import type { ObservedSwarm, SwarmTask } from '../../core/swarm/objects.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Swarm } from '../../ports/swarm.ts';
+
+export interface Cluster {
+  readonly swarm: Swarm;
+  readonly clock: Clock;
+}
+
+const FIRST_POLL_MS = 200;
+const MAX_POLL_MS = 2_000;
+
+/** Lists a service's tasks, oldest first. */
+export const listTasks = ({ tasks }: ObservedSwarm, serviceId: string): readonly SwarmTask[] =>
+  tasks
+    .filter((task) => task.ServiceID === serviceId)
+    .sort((left, right) => Date.parse(left.CreatedAt) - Date.parse(right.CreatedAt));
+
+/** The state of such a task is the last one that its node reported. */
+export const isOnDownNode = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
+  nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'down');
+
+export const getHostname = ({ nodes }: ObservedSwarm, nodeId = ''): string =>
+  nodes.find(({ ID }) => ID === nodeId)?.Description?.Hostname ?? nodeId;
+
+/** Observes the cluster until `check` returns a value. Swarm has no events for tasks. */
+export async function pollCluster<T>(
+  { swarm, clock }: Cluster,
+  signal: AbortSignal,
+  check: (observed: ObservedSwarm) => T | null | Promise<T | null>,
+): Promise<T> {
+  for (let delayMs = FIRST_POLL_MS; ; delayMs = Math.min(Math.round(delayMs * 1.2), MAX_POLL_MS)) {
+    const result = await check(await swarm.observe(signal));
+    if (result !== null) return result;
+    await clock.sleep(delayMs, signal);
+  }
+}

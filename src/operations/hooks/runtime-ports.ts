@@ -1,0 +1,37 @@
+// Selects the hook ports of a stack's runtime, and connects them to the stack's node.
+import { Fault } from '../../core/fault.ts';
+import type { RuntimeKind } from '../../core/state/placement.ts';
+import { createHookPorts, type HookAdapters, type HookStack } from '../../hooks/engine-ports.ts';
+import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
+import type { HookPorts } from '../../ports/hooks.ts';
+import type { OperationContext } from '../context.ts';
+import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
+import { createHookService, placeJob } from './swarm-services.ts';
+
+export function createRuntimePorts(
+  ctx: OperationContext,
+  runtime: RuntimeKind | undefined,
+  http: HookAdapters['http'],
+  stack: HookStack,
+): HookPorts {
+  const { engine, jobs, swarm, clock } = ctx.deps;
+  if (runtime !== 'swarm') return createHookPorts({ engine, jobs, http }, stack);
+  return createSwarmHookPorts(
+    {
+      swarm,
+      clock,
+      http,
+      createService: (spec, desired, model, signal) => createHookService(ctx, spec, desired, model, signal),
+      placeJob: (spec, desired, signal) => placeJob(ctx, spec, desired, signal),
+      async findEngine(observed, nodeId, signal) {
+        try {
+          return (await findNodeContext(ctx, observed, nodeId, signal)).deps.engine;
+        } catch (error) {
+          if (error instanceof Fault && error.code === 'SWARM_NODE_UNKNOWN') return null;
+          throw error;
+        }
+      },
+    },
+    stack,
+  );
+}

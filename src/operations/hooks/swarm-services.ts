@@ -1,0 +1,66 @@
+// Places and creates the Swarm services that hooks start, possibly before their stack is deployed.
+import { Fault } from '../../core/fault.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import { getHostname } from '../../core/swarm/constraints.ts';
+import { withFileIds } from '../../core/swarm/files.ts';
+import type { ServiceSpec } from '../../core/swarm/objects.ts';
+import type { OperationContext } from '../context.ts';
+import { createFiles } from '../runtime/swarm/files.ts';
+import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
+
+/** On any other node, the job would get an empty volume of the same name. */
+export async function placeJob(
+  ctx: OperationContext,
+  spec: ServiceSpec,
+  desired: Desired,
+  signal: AbortSignal,
+): Promise<ServiceSpec> {
+  const { ContainerSpec, Placement } = spec.TaskTemplate;
+  const volumes = (ContainerSpec.Mounts ?? []).flatMap(({ Type, Source }) => (Type === 'volume' && Source) || []);
+  if (volumes.length === 0) return spec;
+  const { volumes: locations } = await locateVolumes(ctx, desired, signal);
+  const hostnames = new Map<string, string>();
+  for (const volume of volumes) {
+    const location = locations.get(volume);
+    if (location === undefined || volume.includes('{{')) {
+      const reason = location ? 'each task has its own' : 'no service mounts it';
+      throw new Fault('HOOK_FAILED', `cannot tell which node holds the job's volume ${volume}: ${reason}`);
+    }
+    if (location instanceof Fault) throw location;
+    if (!location.isShared) hostnames.set(location.swarmNode.ID, getHostname(location.swarmNode));
+  }
+  if (hostnames.size > 1)
+    throw new Fault(
+      'HOOK_FAILED',
+      `cannot place the job: its volumes are on different nodes (${[...hostnames.values()].join(', ')}); use one job for each node`,
+    );
+  const Constraints = [...(Placement?.Constraints ?? []), ...[...hostnames.keys()].map((id) => `node.id == ${id}`)];
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { Constraints } } };
+}
+
+/** Creates the networks, configs and secrets that the service lacks as a deploy would, so that the deploy adopts them. */
+export async function createHookService(
+  { deps: { swarm } }: OperationContext,
+  spec: ServiceSpec,
+  desired: Desired,
+  model: Model,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!desired.swarm || !model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
+  const { Networks = [], ContainerSpec } = spec.TaskTemplate;
+  const observed = await swarm.observe(signal);
+  for (const { spec: network, isExternal } of desired.swarm.networks) {
+    const isUsed = Networks.some(({ Target }) => Target === network.Name);
+    if (isUsed && !isExternal && !observed.networks.some(({ Name }) => Name === network.Name))
+      await swarm.createNetwork(network, signal);
+  }
+  const used = {
+    config: (ContainerSpec.Configs ?? []).map(({ ConfigName }) => ConfigName),
+    secret: (ContainerSpec.Secrets ?? []).map(({ SecretName }) => SecretName),
+  };
+  const files = desired.swarm.files.filter((file) => used[file.kind].includes(file.spec.Name));
+  const ids = await createFiles(swarm, { ...desired.swarm, files }, model.swarm.contents, observed, signal);
+  signal.throwIfAborted();
+  // Do not abort this call. The manager could create the service after the hook has looked for it to stop it.
+  await swarm.createService(withFileIds(spec, ids), new AbortController().signal);
+}
