@@ -127,6 +127,14 @@ export const FAULTS = {
   SERVICE_UNHEALTHY: { retry: 'retry', help: "check the service's logs" },
   SERVICE_CRASHED: { retry: 'retry', help: "check the service's logs" },
   ONE_SHOT_FAILED: { retry: 'retry', help: "check the one-shot service's logs" },
+  UPDATE_ROLLED_BACK: {
+    retry: 'manual',
+    help: 'Swarm rolled the update back, and it is not retried; push a fix, or run `windlass apply STACK` to try again',
+  },
+  UPDATE_PAUSED: {
+    retry: 'manual',
+    help: 'Swarm paused the update, and it is not retried; push a fix, run `windlass rollback STACK`, or run `windlass apply STACK` to continue it',
+  },
   SETTLE_TIMEOUT: {
     retry: 'retry',
     help: 'the stack did not become stable within its `timeout`; check the logs of the services listed above',

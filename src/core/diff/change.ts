@@ -43,6 +43,12 @@ export const CAUSES = {
   'namespace-lost': 'a container whose namespace it shares was started after it',
   'dependency-anew': 'a dependency with `restart: true` is being recreated or restarted',
   'network-removed': 'the network is no longer declared',
+  'foreign-service': 'a Swarm service with this name exists but does not belong to the stack',
+  'network-immutable': 'its definition changed, but Swarm cannot change a network',
+  'service-missing': 'the Swarm service is missing',
+  'service-edited': 'the Swarm service was changed manually',
+  'mode-changed': 'its mode changed, which Swarm cannot update',
+  'update-paused': 'Swarm paused its update, and some tasks are outdated',
 } as const;
 export type Cause = keyof typeof CAUSES;
 

@@ -109,17 +109,12 @@ export function diffStack(input: DiffInput): StackDiff {
     for (const service of desired.services)
       for (const { target } of findEditedMounts(service, input.edited))
         warnings.push(`manual edits in ${target} of ${service.name} will be overwritten with the files from git`);
-  for (const image of input.images?.skipped ?? [])
-    warnings.push(
-      `the newest image of ${image} was rolled back and is skipped; to try it again, run: windlass resume ${desired.stack}`,
-    );
-  const unset = formatUnset(desired);
-  if (unset !== null && changes.length > 0) warnings.push(unset);
+  warnings.push(...listInputWarnings(input, changes));
 
   const touched = new Set(changes.map((change) => change.service));
   return {
     stack: desired.stack,
-    situation: classifyDiff(input, containers, changes),
+    situation: classifyDiff(input, containers.length > 0, changes),
     changes,
     untouched: desired.services.map((service) => service.name).filter((name) => !touched.has(name)),
     warnings,
@@ -139,13 +134,23 @@ function isOfDisabledProfile(input: DiffInput, container: ObservedContainer): bo
   return !applied?.desired.services.some(({ name }) => name === container.service);
 }
 
-function classifyDiff(
+/** Warns about skipped images and unset variables, on any runtime. */
+export function listInputWarnings({ desired, images }: DiffInput, changes: readonly Change[]): readonly string[] {
+  const warnings = (images?.skipped ?? []).map(
+    (image) =>
+      `the newest image of ${image} was rolled back and is skipped; to try it again, run: windlass resume ${desired.stack}`,
+  );
+  const unset = formatUnset(desired);
+  return unset !== null && changes.length > 0 ? [...warnings, unset] : warnings;
+}
+
+/** `exists` tells whether the stack has any container or Swarm service. */
+export function classifyDiff(
   { desired, applied, images }: DiffInput,
-  containers: readonly ObservedContainer[],
+  exists: boolean,
   changes: readonly Change[],
 ): Situation {
-  if (!applied)
-    return containers.length === 0 && changes.length > 0 ? 'install' : changes.length > 0 ? 'update' : 'same';
+  if (!applied) return !exists && changes.length > 0 ? 'install' : changes.length > 0 ? 'update' : 'same';
   if (changes.length > 0 && Object.keys(images?.updates ?? {}).length > 0) return 'update';
   if (applied.desired.digest === desired.digest) return changes.length > 0 ? 'drift' : 'same';
   if (changes.length === 0) return 'same';

@@ -32,6 +32,13 @@ export interface Applied extends Placement {
   readonly anonymousVolumes?: readonly string[];
 }
 
+/** A Swarm service just before a deploy updated it. Only a later update status belongs to that deploy. */
+export interface SentUpdate {
+  readonly id: string;
+  readonly version: number;
+  readonly statusStartedAt: string | null;
+}
+
 /** A deploy that has started but not yet succeeded. */
 export interface Attempt {
   readonly stack: string;
@@ -52,6 +59,8 @@ export interface Attempt {
   readonly followsPartialDeploy?: boolean;
   /** How often a one-shot service has failed at this revision and digest. */
   readonly oneShotFailures?: number;
+  /** By service. Each is stored before its update is sent to the Swarm. */
+  readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;
   readonly lastFault: { readonly code: string; readonly message: string } | null;
 }
 

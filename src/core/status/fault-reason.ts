@@ -45,6 +45,8 @@ export const FAULT_REASONS = {
   SERVICE_UNHEALTHY: 'Unhealthy',
   SERVICE_CRASHED: 'CrashLoop',
   ONE_SHOT_FAILED: 'OneShotFailed',
+  UPDATE_ROLLED_BACK: 'RolledBack',
+  UPDATE_PAUSED: 'Failed',
   SETTLE_TIMEOUT: 'SettleTimeout',
   DEPENDENCY_NOT_READY: 'DependencyNotReady',
   GIT_UNREACHABLE: 'SourceUnreachable',

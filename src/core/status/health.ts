@@ -10,7 +10,16 @@ import type { ObservedContainer } from '../state/observed.ts';
 export interface HealthProblem {
   readonly service: string;
   readonly containerId: string | null;
-  readonly code: 'SERVICE_UNHEALTHY' | 'SERVICE_CRASHED' | 'ONE_SHOT_FAILED' | 'SETTLE_TIMEOUT';
+  /** The Swarm task whose log may explain the problem. */
+  readonly taskId?: string;
+  readonly code:
+    | 'UPDATE_ROLLED_BACK'
+    | 'UPDATE_PAUSED'
+    | 'IMAGE_PULL_FAILED'
+    | 'SERVICE_UNHEALTHY'
+    | 'SERVICE_CRASHED'
+    | 'ONE_SHOT_FAILED'
+    | 'SETTLE_TIMEOUT';
   readonly message: string;
 }
 
@@ -24,6 +33,8 @@ export interface Health {
    * either a slow job or a server that is down, so it fails no deploy, but keeps the stack from being Ready.
    */
   readonly unexplainedExits?: readonly string[];
+  /** On Swarm, the number of replicas that are up to date. Each new maximum restarts a deploy's timeout. */
+  readonly progress?: number;
 }
 
 /**

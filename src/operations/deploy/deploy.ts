@@ -6,6 +6,7 @@ import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
 import { multiplex, type Observer } from '../../engine/observer.ts';
@@ -284,6 +285,8 @@ function recordStart(
     ...(before?.touched ? { touched: true } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
     ...(oneShotFailures > 0 ? { oneShotFailures } : {}),
+    // Once a halted update has been reported, only a deliberate retry gets here, and that sends it again.
+    ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
     lastFault: null,
   });
   const record: RunRecord = {

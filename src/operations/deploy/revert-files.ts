@@ -13,7 +13,7 @@ const MAX_FILES_SHOWN = 5;
 /** Writes the applied revision's files again. It never throws: a failure is reported as an event. */
 export async function revertProjectFiles(run: DeployRun, name: string): Promise<void> {
   const evaluated = run.stacks.get(name);
-  if (!evaluated) return;
+  if (!evaluated || !run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return;
   try {
     await revertOrWarn(run, name, evaluated);
   } catch {

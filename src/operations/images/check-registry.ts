@@ -2,12 +2,13 @@
 
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
-import { asFault, type Fault } from '../../core/fault.ts';
+import { asFault, Fault } from '../../core/fault.ts';
 import { getRepository, isSameReference, readAppliedImages } from '../../core/images/pins.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
 import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
 import { isDue } from '../../core/status/schedule.ts';
+import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
 
 /** A failed check does not wait for the next scheduled time, which may be a week away. */
@@ -53,8 +54,9 @@ export async function checkRegistry(
   signal: AbortSignal,
 ): Promise<ImageCheckResult> {
   const ctx = parent.forStack(stack);
-  const { store, state, clock, engine } = ctx.deps;
+  const { store, state, clock } = ctx.deps;
   const applied = store.applied(stack);
+  const isSwarm = applied?.runtime === 'swarm';
   const last = state.stack.imageChecks.get(stack);
   const deployed = applied ? readAppliedImages(applied, await ctx.observer.observe('known')) : {};
   const updates: Record<string, RegistryUpdate> = {};
@@ -67,11 +69,14 @@ export async function checkRegistry(
     try {
       // Each engine asks the registry itself, and `localhost:5000` is a different registry on each node.
       const key = `${ctx.node.name} ${service.image}`;
-      const request = digests.get(key) ?? engine.readRegistryDigest(service.image, signal);
+      const request = digests.get(key) ?? readDigest(ctx, service.image, isSwarm, signal);
       digests.set(key, request);
       const digest = `${getRepository(service.image)}@${await request}`;
       if (isSameReference(digest, current.digest ?? '')) continue;
-      const pin = await pullByDigest(ctx, service, digest, signal);
+      // On Swarm, each node pulls for itself.
+      const pin = isSwarm
+        ? createDigestPin(service.image, await request)
+        : await pullByDigest(ctx, service, digest, signal);
       // The digest of a multi-platform image also changes when only another platform was rebuilt.
       if (pin.id === current.id) continue;
       const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
@@ -93,6 +98,19 @@ export async function checkRegistry(
     newFailures: new Map([...failures].filter(([image]) => !wasFailing.includes(image))),
     hasRecovered: wasFailing.length > 0 && failures.size === 0,
   };
+}
+
+async function readDigest(
+  { deps }: OperationContext,
+  image: string,
+  isSwarm: boolean,
+  signal: AbortSignal,
+): Promise<string> {
+  const digest = await (isSwarm
+    ? deps.swarm.resolveImage(image, signal)
+    : deps.engine.readRegistryDigest(image, signal));
+  if (digest === null) throw new Fault('IMAGE_PULL_FAILED', `cannot read the digest of ${image} from its registry`);
+  return digest;
 }
 
 /** A pull by digest moves no tag, so nothing else on the engine is affected before the update is deployed. */

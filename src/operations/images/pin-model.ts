@@ -1,9 +1,11 @@
 // Makes a Compose model name the pinned images, so that no container or job gets the image of a tag that has moved.
+
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { namePinnedImage } from '../../core/images/pins.ts';
 import { selectImages } from '../../core/images/select-images.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
+import { selectSwarmImages } from '../../core/swarm/images.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { EngineObserver } from '../runtime/engine-observer.ts';
@@ -11,7 +13,11 @@ import type { EngineObserver } from '../runtime/engine-observer.ts';
 /** Leaves the model as it is while the tags point to the pinned images. */
 function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
   const renamed = Object.entries(pins)
-    .map(([service, pin]) => ({ service, pin, name: namePinnedImage(index, pin) }))
+    .map(([service, pin]) => ({
+      service,
+      pin,
+      name: model.swarm ? (pin.digest ?? pin.reference) : namePinnedImage(index, pin),
+    }))
     .filter(({ pin, name }) => name !== pin.reference);
   if (renamed.length === 0) return model;
   const project = JSON.parse(model.text) as { services: Record<string, { image?: string }> };
@@ -46,7 +52,14 @@ export async function loadPinnedModel(
   const applied = deps.store.applied(desired.stack);
   if (source.unpinned || !applied) return model;
   const index = await observer.observe('known');
-  const { pins } = selectImages({ desired, index, applied, attempt: null, registry: {}, rejected: [] });
+  const { pins } = (desired.swarm ? selectSwarmImages : selectImages)({
+    desired,
+    index,
+    applied,
+    attempt: null,
+    registry: {},
+    rejected: [],
+  });
   // A hook that is resumed after a crash belongs to the unfinished update.
   const attempt = deps.store.attempt(desired.stack);
 

@@ -1,4 +1,5 @@
 // Selects a stack's images from its stored state, and stores what a deploy or rollback did to them.
+
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { type ImageOptions, selectImages } from '../../core/images/select-images.ts';
@@ -6,6 +7,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { type Applied, type Attempt, hasSameTarget } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins, ImageSelection } from '../../core/state/image-pin.ts';
+import { selectSwarmImages } from '../../core/swarm/images.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import type { EngineObserver } from '../runtime/engine-observer.ts';
@@ -19,7 +21,7 @@ export function selectStackImages(
   index: ObservedIndex,
   options: ImageOptions,
 ): ImageSelection {
-  return selectImages({
+  return (desired.swarm ? selectSwarmImages : selectImages)({
     ...options,
     desired,
     index,

@@ -21,6 +21,8 @@ export function decide(facts: StackFacts, policy: Policy): Decision {
   const { oneShotFault: fault, oneShotFailures } = facts;
   if (policy.limitsOneShotAttempts && fault && oneShotFailures >= facts.oneShotAttempts)
     return { kind: 'wait', outcome: { kind: 'failed', fault, gaveUpAfter: oneShotFailures } };
+  if (facts.haltFault && !policy.retriesHaltedUpdates)
+    return { kind: 'wait', outcome: { kind: 'failed', fault: facts.haltFault } };
   if (facts.isDrift) return decideHeal(facts, policy);
   if (policy.requiresReadyDependencies && facts.unreadyDependency !== null)
     return { kind: 'wait', outcome: { kind: 'waiting', ...facts.unreadyDependency } };

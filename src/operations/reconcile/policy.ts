@@ -8,6 +8,8 @@ export interface Policy {
   readonly obeysWindows: boolean;
   /** Whether a one-shot that has used its `oneShotAttempts` is left failed. */
   readonly limitsOneShotAttempts: boolean;
+  /** Whether an update that Swarm rolled back or paused is sent again. */
+  readonly retriesHaltedUpdates: boolean;
   /** Whether dependencies must be Ready. Otherwise they only must not fail in the same run. */
   readonly requiresReadyDependencies: boolean;
   /** Whether the applied revision is healed while a newer one cannot be deployed. */
@@ -19,6 +21,7 @@ export const CONTROLLER_POLICY: Policy = {
   obeysHealBackoff: true,
   obeysWindows: true,
   limitsOneShotAttempts: true,
+  retriesHaltedUpdates: false,
   requiresReadyDependencies: true,
   healsWhileBlocked: true,
 };
@@ -29,6 +32,7 @@ export const MANUAL_POLICY: Policy = {
   obeysHealBackoff: false,
   obeysWindows: false,
   limitsOneShotAttempts: false,
+  retriesHaltedUpdates: true,
   requiresReadyDependencies: false,
   healsWhileBlocked: false,
 };

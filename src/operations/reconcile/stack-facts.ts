@@ -4,6 +4,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
 import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
+import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
@@ -26,6 +27,8 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly oneShotFailures: number;
   /** The error of the last attempt, if a one-shot caused it. */
   readonly oneShotFault: FaultFacts | null;
+  /** The error of the last attempt, if Swarm rolled back or paused its update and the stack has not recovered. */
+  readonly haltFault?: FaultFacts | null;
   readonly unreadyDependency: UnreadyDependency | null;
   /** The stack's own deploy windows, or else those of the settings. */
   readonly windows: readonly DeployWindow[];
@@ -40,6 +43,7 @@ export function collectStackFacts(
   const { stack, diff, attempt, snapshot, resolved } = evaluated;
   const isDrift = diff.situation === 'drift';
   const isRejoin = isDrift && followsOtherDeploy(deps, evaluated);
+  const hasRecovered = diff.changes.length === 0 && evaluated.health.state === 'healthy';
   return {
     nowMs: deps.clock.nowMs(),
     hold,
@@ -57,6 +61,7 @@ export function collectStackFacts(
     ),
     oneShotFault:
       attempt?.lastFault?.code === 'ONE_SHOT_FAILED' ? { ...attempt.lastFault, code: 'ONE_SHOT_FAILED' } : null,
+    haltFault: isAttemptOf(attempt, evaluated) && !hasRecovered ? getHaltFault(attempt) : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
     unreadyDependency,
     windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,

@@ -7,6 +7,8 @@ const REFUSALS: Partial<Record<Cause, FaultCode>> = {
   'foreign-project': 'PROJECT_CONFLICT',
   'volume-changed': 'VOLUME_CHANGED',
   'network-unlabelled': 'NETWORK_CONFLICT',
+  'foreign-service': 'NAME_TAKEN',
+  'network-immutable': 'NETWORK_IN_USE',
   'network-in-use': 'NETWORK_IN_USE',
 };
 

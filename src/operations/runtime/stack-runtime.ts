@@ -1,8 +1,10 @@
 // The interface of a runtime, which compares and changes whole stacks on one node.
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { DiffInput } from '../../core/diff/context.ts';
+import type { RequiredImages } from '../../core/images/required-images.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { Health } from '../../core/status/health.ts';
+import type { ImagePins } from '../../core/state/image-pin.ts';
+import type { Health, HealthProblem } from '../../core/status/health.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 
 export interface RunContext {
@@ -18,10 +20,24 @@ export interface ScaledService {
 
 /** The caller holds the stack's lease, runs its hooks and records the result. */
 export interface StackRuntime {
+  /** Whether containers mount the revision's files from the node, so that a deploy must write them there. */
+  readonly usesProjectFolder: boolean;
   /** Compares the desired state with an observation. It does not call the engine. */
   compare(input: DiffInput): { readonly diff: StackDiff; readonly health: Health };
+  /** Lists the images that the node needs before `apply`. `pulled` holds what this deploy has pulled already. */
+  listRequiredImages(stack: EvaluatedStack, pulled: ReadonlySet<string>): RequiredImages;
+  /** Returns the images that a converged stack runs. */
+  observeImages(stack: EvaluatedStack): ImagePins;
+  /** The time that batches and their delays may add to the timeouts of `apply` and of the wait that follows it. */
+  estimateRollout(stack: EvaluatedStack, timeoutMs: number): { readonly applyMs: number; readonly settleMs: number };
   /** Makes the changes in the stack's diff. It does not wait for the stack to settle. */
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
+  /** Returns a function that assesses the successive evaluations of one stack while it settles. */
+  watchHealth(): (stack: EvaluatedStack) => Health;
+  /** Reads the end of the log that may explain a problem. It never throws. */
+  readLogTail(problem: HealthProblem): Promise<readonly string[]>;
+  /** Does what has to wait for the deploy's success, just before that is recorded. */
+  finishDeploy(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
   /** Yields each service once it is scaled, so that a run that fails later can record what it changed. */
   scale(
     stack: EvaluatedStack,

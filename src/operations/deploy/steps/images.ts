@@ -1,6 +1,6 @@
 // The deploy steps that pull and build all required images before any container is changed.
 
-import { listRequiredImages, type RequiredImages } from '../../../core/images/required-images.ts';
+import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { recordBuiltImages } from '../../images/built-images.ts';
@@ -20,11 +20,9 @@ async function checkImages(
   const index = ctx.fresh ? await run.ctx.forStack(evaluated.stack).observer.observe('known') : evaluated.index;
   return {
     evaluated,
-    needs: listRequiredImages(
-      { desired: evaluated.resolved.desired, diff: evaluated.diff, pins: evaluated.images.pins },
-      index,
-      ctx.cache.get(pulledKey.at(stack)) ?? new Set(),
-    ),
+    needs: run.ctx
+      .runtimeFor(evaluated.stack)
+      .listRequiredImages({ ...evaluated, index }, ctx.cache.get(pulledKey.at(stack)) ?? new Set()),
   };
 }
 

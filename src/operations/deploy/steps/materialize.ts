@@ -29,6 +29,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const { deps } = run.ctx.forStack(evaluated.stack);
       // Every later step may start a container.
       assertDataNotSwitching(deps, evaluated.resolved.desired);
+      if (!run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return { satisfied: true };
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);

@@ -1,12 +1,12 @@
 // The last deploy step, which stores the applied revision. A stack counts as deployed only after all other steps
 // succeeded.
 
-import { observeImages, readAppliedImages } from '../../../core/images/pins.ts';
+import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
-import { advanceTags, hasImageUpdates } from '../../images/stack-images.ts';
+import { hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { isRecorded } from '../../reconcile/needs-work.ts';
@@ -18,9 +18,10 @@ import { settledKey } from './settle.ts';
 
 export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
   const { desired } = evaluated.resolved;
-  const images = observeImages(desired, evaluated.images.pins, evaluated.index);
+  const runtime = run.ctx.runtimeFor(evaluated.stack);
+  const images = runtime.observeImages(evaluated);
   const anonymousVolumes =
-    evaluated.stack.node === LOCAL_NODE ? [] : listAnonymousVolumes(evaluated.index, desired.project);
+    evaluated.stack.node === LOCAL_NODE || desired.swarm ? [] : listAnonymousVolumes(evaluated.index, desired.project);
   return {
     stack: evaluated.name,
     project: desired.project,
@@ -66,8 +67,10 @@ export function record(run: DeployRun): Step<DeployTarget> {
         });
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
-      await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
-      await advanceTags(run.ctx.forStack(evaluated.stack), evaluated, ctx.signal);
+      const runtime = run.ctx.runtimeFor(evaluated.stack);
+      if (runtime.usesProjectFolder)
+        await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
+      await runtime.finishDeploy(evaluated, ctx);
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       store.deleteAttempt(payload.stack);

@@ -1,6 +1,5 @@
 // Creates the steps of a deploy, in order.
 import type { Step } from '../../../engine/step.ts';
-import { estimateRolloutMs } from '../../runtime/compose/rollout.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
 import { converge } from './converge.ts';
 import { buildImages, pullImages } from './images.ts';
@@ -11,10 +10,12 @@ import { createFinishHooksStep, createHooksStep } from './run-hooks.ts';
 import { settle } from './settle.ts';
 
 export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
-  const { timeoutMs, settleMs } = run.deps.settings;
+  const { timeoutMs } = run.deps.settings;
   const getTimeout = (stack: string): number => run.stacks.get(stack)?.stack.timeoutMs ?? timeoutMs;
   const maxTimeoutMs = Math.max(timeoutMs, ...[...run.stacks.keys()].map(getTimeout));
-  const rolloutMs = [...run.stacks.values()].map((stack) => estimateRolloutMs(stack, getTimeout(stack.name), settleMs));
+  const rolloutMs = [...run.stacks.values()].map(
+    (stack) => run.ctx.runtimeFor(stack.stack).estimateRollout(stack, getTimeout(stack.name)).applyMs,
+  );
   // A timer fires at once if it is set for longer than this.
   const convergeMs = Math.min(maxTimeoutMs + Math.max(0, ...rolloutMs), 2 ** 31 - 1);
   return [

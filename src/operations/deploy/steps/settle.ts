@@ -1,14 +1,12 @@
 // The deploy step that waits until the stack has stayed healthy for the settle period. A successful `up` does not prove
 // that.
 
-import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { Fault } from '../../../core/fault.ts';
-import { assessHealth, type Health, type HealthProblem } from '../../../core/status/health.ts';
+import type { Health, HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
-import type { Dependencies } from '../../dependencies.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
-import { readLogTail } from '../../runtime/log-tail.ts';
+import type { StackRuntime } from '../../runtime/stack-runtime.ts';
 import { createSupersededFault, type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 export const settledKey = planKey<Health>('settled');
@@ -32,9 +30,14 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
     async execute(ctx, { payload }) {
       const superseded = run.superseded?.get(payload.stack);
       const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
-      const startMs = clock.nowMs();
-      const deadline = startMs + getTimeout(payload.stack);
-      const initialRestarts = new Map<string, number>();
+      const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);
+      const runtime = run.ctx.runtimeFor(planned.stack);
+      const assessHealth = runtime.watchHealth();
+      const timeoutMs =
+        getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
+      let deadline = clock.nowMs() + timeoutMs;
+      let progress = 0;
+      const noted = new Set<string>();
       let healthySinceMs: number | null = null;
       let samples = 0;
       const intervalMs = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
@@ -43,18 +46,19 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         // Do not wait for a revision that is about to be replaced.
         if (superseded?.aborted) throw createSupersededFault();
         const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack);
-        const { desired } = evaluated.resolved;
-        const { deps } = run.ctx.forStack(evaluated.stack);
-        const containers = listProjectContainers(evaluated.index, desired.project);
-        const restarts = new Map<string, number>();
-        for (const container of containers) {
-          const count = container.detail?.restartCount ?? 0;
-          if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
-          restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
-        }
-        const health = assessHealth(desired, containers, evaluated.applied, restarts);
+        const health = assessHealth(evaluated);
         const now = clock.nowMs();
-        if (health.state === 'failed') throw await createHealthFault(deps, health.problems);
+        if (health.state === 'failed') throw await createHealthFault(runtime, health.problems);
+        if ((health.progress ?? 0) > progress) {
+          progress = health.progress ?? 0;
+          deadline = now + timeoutMs;
+        }
+        // A task that Swarm cannot place may wait for the whole timeout, so its reason is shown at once.
+        for (const { taskId, message } of health.problems)
+          if (taskId && !noted.has(message)) {
+            noted.add(message);
+            ctx.note(run.deps.redact(message));
+          }
         if (health.state === 'healthy') {
           healthySinceMs ??= now;
           samples++;
@@ -66,7 +70,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
           healthySinceMs = null;
           samples = 0;
         }
-        if (now >= deadline) throw await createHealthFault(deps, health.problems);
+        if (now >= deadline) throw await createHealthFault(runtime, health.problems);
         await clock.sleep(Math.min(intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
           ctx.signal.throwIfAborted();
         });
@@ -76,14 +80,15 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
   };
 }
 
-async function createHealthFault(deps: Dependencies, problems: readonly HealthProblem[]): Promise<Fault> {
-  // A failed one-shot comes first, because its code limits the retries.
+async function createHealthFault(runtime: StackRuntime, problems: readonly HealthProblem[]): Promise<Fault> {
+  // A halted update and a failed one-shot come first, because their codes limit the retries.
   const worst =
+    problems.find(({ code }) => code === 'UPDATE_ROLLED_BACK' || code === 'UPDATE_PAUSED') ??
     problems.find(({ code }) => code === 'ONE_SHOT_FAILED') ??
     problems.find(({ code }) => code !== 'SETTLE_TIMEOUT') ??
     problems[0];
   if (!worst) return new Fault('SETTLE_TIMEOUT', 'the stack did not settle in time');
-  const tail = worst.containerId ? await readLogTail(deps, worst.containerId) : [];
+  const tail = await runtime.readLogTail(worst);
   return new Fault(worst.code, problems.map((problem) => problem.message).join('; '), {
     data: { service: worst.service, ...(tail.length > 0 ? { log: tail } : {}) },
   });

@@ -4,19 +4,26 @@ import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
 import { describeRollouts } from '../../../core/diff/rollouts.ts';
+import { observeImages } from '../../../core/images/pins.ts';
+import { listRequiredImages, type RequiredImages } from '../../../core/images/required-images.ts';
 import type { Applied } from '../../../core/state/applied.ts';
-import { assessHealth } from '../../../core/status/health.ts';
+import type { ImagePins } from '../../../core/state/image-pin.ts';
+import { assessHealth, type Health, type HealthProblem } from '../../../core/status/health.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { advanceTags } from '../../images/stack-images.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 import { recordDroppedLimits } from '../created-records.ts';
 import type { EngineObserver } from '../engine-observer.ts';
+import { readLogTail } from '../log-tail.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';
 import { ConvergeRun } from './converge-run.ts';
 import { drainContainers, retireContainers } from './retire.ts';
+import { estimateRolloutMs } from './rollout.ts';
 
 export class ComposeRuntime implements StackRuntime {
+  readonly usesProjectFolder = true;
   readonly #deps: Dependencies;
   readonly #observer: EngineObserver;
 
@@ -33,6 +40,18 @@ export class ComposeRuntime implements StackRuntime {
     };
   }
 
+  listRequiredImages({ resolved, diff, images, index }: EvaluatedStack, pulled: ReadonlySet<string>): RequiredImages {
+    return listRequiredImages({ desired: resolved.desired, diff, pins: images.pins }, index, pulled);
+  }
+
+  observeImages({ resolved, images, index }: EvaluatedStack): ImagePins {
+    return observeImages(resolved.desired, images.pins, index);
+  }
+
+  estimateRollout(stack: EvaluatedStack, timeoutMs: number): ReturnType<StackRuntime['estimateRollout']> {
+    return { applyMs: estimateRolloutMs(stack, timeoutMs, this.#deps.settings.settleMs), settleMs: 0 };
+  }
+
   async apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
     await converge(new ConvergeRun(this.#deps, this.#observer, stack, ctx));
     const { changes } = stack.diff;
@@ -40,6 +59,29 @@ export class ComposeRuntime implements StackRuntime {
     const { desired } = stack.resolved;
     const containers = listProjectContainers(await this.#observer.observe([desired.project]), desired.project);
     recordDroppedLimits(this.#deps.state, desired, changes, containers);
+  }
+
+  /** Only the restarts since the first evaluation count against a container. */
+  watchHealth(): (stack: EvaluatedStack) => Health {
+    const initialRestarts = new Map<string, number>();
+    return ({ resolved: { desired }, index, applied }) => {
+      const containers = listProjectContainers(index, desired.project);
+      const restarts = new Map<string, number>();
+      for (const container of containers) {
+        const count = container.detail?.restartCount ?? 0;
+        if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
+        restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
+      }
+      return assessHealth(desired, containers, applied, restarts);
+    };
+  }
+
+  async readLogTail({ containerId }: HealthProblem): Promise<readonly string[]> {
+    return containerId ? readLogTail(this.#deps, containerId) : [];
+  }
+
+  finishDeploy(stack: EvaluatedStack, { signal }: RunContext): Promise<void> {
+    return advanceTags({ deps: this.#deps, observer: this.#observer }, stack, signal);
   }
 
   async *scale(

@@ -1,0 +1,164 @@
+// Compares a Swarm stack's desired and applied state with the specs of its services. Which tasks run where is Swarm's
+// decision, and never drift.
+
+import type { Cause, Change, FieldChange, StackDiff } from '../diff/change.ts';
+import type { AddChange, DiffInput } from '../diff/context.ts';
+import { classifyDiff, listInputWarnings } from '../diff/diff.ts';
+import { digestParts } from '../render/content-digests.ts';
+import { compareSpecs } from './compare-specs.ts';
+import type { DesiredSwarmService } from './desired.ts';
+import { diffSwarmNetworks } from './diff-networks.ts';
+import { describeFileChanges, keepEqualConfigs } from './files.ts';
+import { isPaused } from './halted-updates.ts';
+import type { ObservedSwarm, ServiceSpec, SwarmService } from './objects.ts';
+import { describeTask, listReplicas } from './replicas.ts';
+import { flattenSpec, getMode, getReplicas, OWNER_LABEL } from './spec-fields.ts';
+import { getServiceKey, listStackServices } from './stack-objects.ts';
+
+interface Context extends DiffInput {
+  readonly swarm: ObservedSwarm;
+  readonly salt: string;
+  readonly add: AddChange;
+}
+
+/** `salt` is the one that the desired state's secrets are masked with. */
+export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: string): StackDiff {
+  const { desired, applied } = input;
+  const declared = desired.swarm?.services ?? [];
+  const services = listStackServices(swarm, desired.project);
+  const changes: Change[] = [];
+  const warnings: string[] = [];
+  const add: AddChange = (repair, cause, rest) =>
+    void changes.push({
+      repair,
+      cause,
+      service: '',
+      id: null,
+      detail: '',
+      fields: [],
+      argument: '',
+      aliases: [],
+      ...rest,
+    });
+
+  const isOwn = ({ Spec }: SwarmService): boolean => Spec.Labels?.[OWNER_LABEL] === desired.projectDir;
+  if (!applied && !input.attempted && !services.every(isOwn)) {
+    if (input.adopt) warnings.push(`adopts the Swarm stack ${desired.project}`);
+    else add('refuse', 'foreign-project', { name: desired.project, detail: 'it runs as a Swarm stack' });
+  }
+  diffSwarmNetworks(input, swarm, add, warnings);
+  for (const service of services) {
+    const key = getServiceKey(service, desired.project);
+    if (declared.some(({ spec }) => spec.Name === service.Spec.Name)) continue;
+    // As on Compose, a service of a disabled profile is removed only if Windlass deployed it.
+    const wasDeployed = isOwn(service) || applied?.desired.services.some(({ name }) => name === key);
+    if (wasDeployed || !input.declaredServices?.includes(key))
+      add('remove', 'service-removed', { service: key, id: service.ID, name: service.Spec.Name });
+  }
+  for (const wanted of declared) {
+    const service = swarm.services.find(({ Spec }) => Spec.Name === wanted.spec.Name);
+    if (service && !services.includes(service))
+      add('refuse', 'foreign-service', { service: wanted.key, id: service.ID, name: service.Spec.Name });
+    else diffService({ ...input, swarm, salt, add }, wanted, service);
+  }
+
+  const leaves = listLeftVolumes(input, services);
+  return {
+    stack: desired.stack,
+    situation: classifyDiff(input, services.length > 0, changes),
+    changes,
+    untouched: declared.map(({ key }) => key).filter((key) => !changes.some(({ service }) => service === key)),
+    warnings: [...warnings, ...leaves, ...listChangedVolumes(input), ...listInputWarnings(input, changes)],
+    ...(leaves.length > 0 ? { leaves } : {}),
+    observedDigest: digestParts(salt, ...services.map(({ ID, Spec }) => ID + describeSpec(Spec)).sort()),
+  };
+}
+
+const describeSpec = (spec: ServiceSpec): string => JSON.stringify([...flattenSpec(spec)].sort());
+
+function diffService(context: Context, { key, spec }: DesiredSwarmService, service: SwarmService | undefined): void {
+  const { swarm, salt, add, applied, images } = context;
+  const before = applied?.desired.swarm?.services.find((candidate) => candidate.key === key)?.spec;
+  const subject = { service: key, id: service?.ID ?? null, name: spec.Name };
+  if (!service) {
+    add('create', before ? 'service-missing' : 'new-service', subject);
+    return;
+  }
+  const declared = context.desired.swarm ?? { services: [], networks: [], files: [] };
+  const files = describeFileChanges(
+    keepEqualConfigs(spec, service.Spec, declared, swarm),
+    service.Spec,
+    declared,
+    swarm,
+  );
+  const fields = [
+    ...compareSpecs({ desired: spec, observed: service.Spec, applied: before, pin: images?.pins[key], swarm, salt }),
+    ...files.map(({ note: _note, ...field }) => field),
+  ];
+  const detail = files.flatMap(({ note }) => note ?? []).join('; ');
+  if (getMode(spec) !== getMode(service.Spec)) add('recreate', 'mode-changed', { ...subject, fields });
+  else if (fields.length > 0)
+    add('update', findCause(context, { key, spec }, before, fields), { ...subject, fields, detail });
+  else diffTasks(context, service, subject);
+}
+
+function findCause(
+  { images, isReverting }: Context,
+  { key, spec }: DesiredSwarmService,
+  before: ServiceSpec | undefined,
+  fields: readonly FieldChange[],
+): Cause {
+  const isOnly = (pattern: RegExp): boolean => fields.every(({ path }) => pattern.test(path));
+  if (isOnly(/^deploy\.replicas$/))
+    return Number(fields[0]?.after) > Number(fields[0]?.before) ? 'scaled-up' : 'scaled-down';
+  if (images?.updates[key] && isOnly(/^image$/)) return 'image-moved';
+  if (!before) return 'definition-foreign';
+  if (describeSpec(before) === describeSpec(spec)) return isReverting ? 'definition-foreign' : 'service-edited';
+  return isOnly(/^(?:configs|secrets)\./) ? 'content-changed' : 'definition-changed';
+}
+
+/** Finds the tasks that Swarm itself will never replace, although the service has the right spec. */
+function diffTasks(
+  { swarm, index, desired, add }: Context,
+  service: SwarmService,
+  subject: Pick<Change, 'service' | 'id' | 'name'>,
+): void {
+  const status = service.UpdateStatus?.State;
+  if (status === 'updating' || status === 'rollback_started') return;
+  const replicas = listReplicas(swarm, service, index.observed.atMs);
+  if (isPaused(service) && replicas.some(({ state }) => state === 'outdated')) {
+    add('update', 'update-paused', subject);
+    return;
+  }
+  const isJob = getMode(service.Spec).endsWith('-job');
+  const oneShot = isJob || desired.services.find(({ name }) => name === subject.service)?.oneShot;
+  const ended = replicas.filter(({ state }) => state === 'abandoned' || (state === 'completed' && oneShot === false));
+  const isComplete = replicas.length - ended.length >= (getReplicas(service.Spec) ?? replicas.length);
+  if (ended[0] && !isComplete)
+    add('start', oneShot ? 'one-shot-failed' : 'stopped', { ...subject, detail: describeTask(swarm, ended[0].task) });
+}
+
+/** Renaming a volume is allowed, but its data must not drop out of use silently. */
+function listLeftVolumes({ desired }: DiffInput, services: readonly SwarmService[]): readonly string[] {
+  return services.flatMap((service) => {
+    const key = getServiceKey(service, desired.project);
+    const volumeAt = desired.services.find(({ name }) => name === key)?.volumeAt;
+    return (service.Spec.TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source, Target }) => {
+      const wanted = volumeAt?.[Target];
+      // A restore reports its own switch to a new generation.
+      if (Type !== 'volume' || !Source || !wanted || wanted === Source || /_g\d+$/.test(wanted)) return [];
+      return [`volume ${Source} with the data of ${key} (${Target}) is left behind; ${key} gets the volume ${wanted}`];
+    });
+  });
+}
+
+/** A manager does not know the volumes of other nodes, so this cannot be refused as it is on Compose. */
+function listChangedVolumes({ desired, applied }: DiffInput): readonly string[] {
+  return desired.volumes
+    .filter(
+      ({ name, hash }) =>
+        hash !== '' &&
+        applied?.desired.volumes.some((old) => old.name === name && old.hash !== '' && old.hash !== hash),
+    )
+    .map(({ name }) => `the definition of volume ${name} changed, but a node that already has it keeps it as it is`);
+}

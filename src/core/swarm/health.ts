@@ -1,0 +1,134 @@
+// Assesses a Swarm stack's health from the update status and the tasks of its services.
+import type { DiffInput } from '../diff/context.ts';
+import type { Role, SentUpdate } from '../state/applied.ts';
+import type { Health, HealthProblem } from '../status/health.ts';
+import { describeHalt, isPaused, isRolledBack } from './halted-updates.ts';
+import type { ObservedSwarm, SwarmService, SwarmTask } from './objects.ts';
+import { describeTask, listReplicas, type Replica } from './replicas.ts';
+import { getMode, getReplicas } from './spec-fields.ts';
+import { findService } from './stack-objects.ts';
+
+/** Swarm starts all services at once, so a server may well fail before its database is up. */
+const CRASH_LOOP_FAILURES = 3;
+
+export interface ServiceHealth {
+  /** `looping` may still end once another service has started. Nothing must interrupt `rolling-back`. */
+  readonly state: 'healthy' | 'waiting' | 'rolling-back' | 'looping' | 'failed';
+  readonly problem: HealthProblem | null;
+  readonly role: Role;
+  /** The number of replicas that run the current spec or have completed it. */
+  readonly ready: number;
+}
+
+export interface ServiceHealthInput {
+  readonly swarm: ObservedSwarm;
+  readonly service: SwarmService;
+  /** The service's name in the Compose file. */
+  readonly key: string;
+  readonly oneShot: boolean | null;
+  readonly nowMs: number;
+  readonly sent?: SentUpdate | undefined;
+}
+
+export function assessService({ swarm, service, key, oneShot, nowMs, sent }: ServiceHealthInput): ServiceHealth {
+  const mustComplete = oneShot === true || getMode(service.Spec).endsWith('-job');
+  const replicas = listReplicas(swarm, service, nowMs);
+  const find = (state: Replica['state']): Replica | undefined => replicas.find((replica) => replica.state === state);
+  const isReady = ({ state }: Replica): boolean =>
+    state === 'running' ? !mustComplete : state === 'completed' && (mustComplete || oneShot === null);
+  const ready = replicas.filter(isReady).length;
+  const wanted = getReplicas(service.Spec) ?? Math.max(1, replicas.length);
+  const role = mustComplete || (ready > 0 && find('completed') && !find('running')) ? 'completed' : 'running';
+  const result = (state: ServiceHealth['state'], problem: HealthProblem | null): ServiceHealth => ({
+    state,
+    problem,
+    role,
+    ready,
+  });
+  const report = (state: ServiceHealth['state'], code: HealthProblem['code'], text: string, task?: SwarmTask) =>
+    result(state, {
+      service: key,
+      containerId: null,
+      ...(task ? { taskId: task.ID } : {}),
+      code,
+      message: `service ${key} ${text}${task ? `: ${describeTask(swarm, task)}` : ''}`,
+    });
+
+  const status = service.UpdateStatus?.State;
+  if (isRolledBack(service, sent))
+    return result(
+      status === 'rollback_started' ? 'rolling-back' : 'failed',
+      describeHalt(swarm, service, key, 'UPDATE_ROLLED_BACK'),
+    );
+  const isUpdating = status === 'updating' || status === 'rollback_started';
+  const isStuck = isPaused(service) && find('outdated') !== undefined;
+  // A slot that ended before the service was scaled down may still be listed.
+  const hasSurplus = ready > wanted && role === 'running';
+  const isChanging = replicas.some(({ state }) => state === 'outdated' || state === 'unproven');
+  if (ready >= wanted && !isUpdating && !hasSurplus && (wanted === 0 || !isChanging)) return result('healthy', null);
+
+  const unready = replicas.filter((replica) => !isReady(replica));
+  const [worst] = unready
+    .filter(({ failures }) => failures.length > 0)
+    .sort((a, b) => b.failures.length - a.failures.length);
+  const failure = worst?.failures[0];
+  const count = `has ${ready} of ${wanted} tasks ${mustComplete ? 'completed' : 'running'}`;
+  // The update's failure action is Swarm's to take.
+  if (!isUpdating && !isStuck) {
+    const ended = unready.find(({ state }) => state === 'abandoned' || state === 'completed');
+    if (ended) return report('failed', classifyFailure(ended.task, mustComplete), 'has stopped', ended.task);
+  }
+  if (isStuck || (isPaused(service) && failure && !mustComplete))
+    return result('failed', describeHalt(swarm, service, key, 'UPDATE_PAUSED'));
+  if (worst && failure) {
+    const isTrying = ['starting', 'running'].includes(worst.task.Status.State);
+    const isLooping = worst.failures.length >= CRASH_LOOP_FAILURES && !isTrying && !isUpdating;
+    return report(isLooping ? 'looping' : 'waiting', classifyFailure(failure, mustComplete), count, failure);
+  }
+  const starting = unready.filter(({ state }) => state === 'starting').map(({ task }) => task);
+  const task = starting.find(({ Status }) => Status.Err) ?? starting[0];
+  if (replicas.length === 0 && getReplicas(service.Spec) === null)
+    return report('waiting', 'SETTLE_TIMEOUT', 'has no task: no available node satisfies its placement');
+  return report('waiting', 'SETTLE_TIMEOUT', isUpdating ? `is being updated and ${count}` : count, task);
+}
+
+function classifyFailure({ Status: { Err = '' } }: SwarmTask, mustComplete: boolean): HealthProblem['code'] {
+  if (mustComplete) return 'ONE_SHOT_FAILED';
+  if (/no such image/i.test(Err)) return 'IMAGE_PULL_FAILED';
+  return /unhealthy container/.test(Err) ? 'SERVICE_UNHEALTHY' : 'SERVICE_CRASHED';
+}
+
+export function assessSwarmHealth(
+  { desired, applied, index }: Pick<DiffInput, 'desired' | 'applied' | 'index'>,
+  swarm: ObservedSwarm,
+  sentUpdates?: Readonly<Record<string, SentUpdate>>,
+): Health {
+  const roles: Record<string, Role> = {};
+  const unexplainedExits: string[] = [];
+  const results = desired.services.map(({ name: key, oneShot }): ServiceHealth => {
+    const service = findService(swarm, desired.project, key);
+    if (!service) {
+      const message = `service ${key} does not exist`;
+      const problem = { service: key, containerId: null, code: 'SETTLE_TIMEOUT', message } as const;
+      return { state: 'waiting', problem, role: 'running', ready: 0 };
+    }
+    const nowMs = index.observed.atMs;
+    const health = assessService({ swarm, service, key, oneShot, nowMs, sent: sentUpdates?.[key] });
+    const wasServer = applied?.desired.digest === desired.digest && applied.roles[key] === 'running';
+    const isUnexplained = health.role === 'completed' && wasServer && oneShot === null;
+    if (isUnexplained) unexplainedExits.push(key);
+    roles[key] = isUnexplained ? 'running' : health.role;
+    return health;
+  });
+  const has = (state: ServiceHealth['state']): boolean => results.some((result) => result.state === state);
+  const isStarting = results.some(({ state, problem }) => state === 'waiting' && problem?.code === 'SETTLE_TIMEOUT');
+  const hasFailed = !has('rolling-back') && (has('failed') || (has('looping') && !isStarting));
+  const problems = results.flatMap(({ problem }) => problem ?? []);
+  return {
+    state: hasFailed ? 'failed' : problems.length > 0 ? 'waiting' : 'healthy',
+    problems,
+    roles,
+    progress: results.reduce((sum, { ready }) => sum + ready, 0),
+    ...(unexplainedExits.length > 0 ? { unexplainedExits } : {}),
+  };
+}

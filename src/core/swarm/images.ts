@@ -1,0 +1,97 @@
+// Decides which image each Swarm service runs. The nodes pull for themselves, so a pin is a registry digest, which is
+// also its `id`. A service whose image is in no registry has no pin, and each node runs what its own tag points to.
+import { diffFields } from '../diff/fields.ts';
+import { getRepository, isSameReference } from '../images/pins.ts';
+import type { ImageInput } from '../images/select-images.ts';
+import type { Applied } from '../state/applied.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import type { ImagePin, ImagePins, ImageSelection } from '../state/image-pin.ts';
+import type { ObservedSwarm } from './objects.ts';
+import { findService } from './stack-objects.ts';
+
+export function splitImage(image: string): { readonly name: string; readonly digest: string | undefined } {
+  const [name = '', digest] = image.split('@');
+  return { name, digest };
+}
+
+export const createDigestPin = (reference: string, digest: string): ImagePin => ({
+  reference,
+  id: digest,
+  digest: `${getRepository(reference)}@${digest}`,
+});
+
+/**
+ * Whether a service's image is the declared one. Without a pin any digest is accepted, because `docker stack deploy`
+ * and Windlass both append one.
+ */
+export function runsImage(image: string, declared: string, pin: ImagePin | undefined): boolean {
+  if (declared.includes('@')) return isSameReference(image, declared);
+  const { name, digest } = splitImage(image);
+  return isSameReference(name, declared) && (pin === undefined || pin.id === digest);
+}
+
+export function selectSwarmImages(input: ImageInput): ImageSelection {
+  const pins: Record<string, ImagePin> = {};
+  const updates: Record<string, ImagePin> = {};
+  const skipped = new Set<string>();
+  for (const service of input.desired.services) {
+    const current = keepIfApplicable(service, input.applied?.images?.[service.name]);
+    const pin =
+      findArchivedPin(input, service) ??
+      keepIfApplicable(service, input.rollback?.[service.name]) ??
+      (current && selectSuccessor(input, service, current));
+    if (!pin) continue;
+    pins[service.name] = pin;
+    if (current && pin.id !== current.id) updates[service.name] = pin;
+    else if (input.rejected.includes(input.registry[service.name]?.pin.id ?? '')) skipped.add(service.image);
+  }
+  return { pins, updates, isRollback: input.rollback !== undefined, skipped: [...skipped] };
+}
+
+/** A pin from the stack's time on Compose has an image ID, which a node cannot pull. */
+const keepIfApplicable = (
+  service: DesiredService,
+  pin: Pick<ImagePin, 'reference' | 'digest'> | undefined,
+): ImagePin | undefined =>
+  pin?.digest &&
+  isSameReference(pin.reference, service.image) &&
+  getRepository(pin.digest) === getRepository(service.image)
+    ? createDigestPin(service.image, splitImage(pin.digest).digest ?? '')
+    : undefined;
+
+function findArchivedPin({ archived }: ImageInput, service: DesiredService): ImagePin | undefined {
+  const image = archived?.images.find((candidate) => candidate.service === service.name);
+  return image && keepIfApplicable(service, image);
+}
+
+function selectSuccessor(input: ImageInput, service: DesiredService, current: ImagePin): ImagePin | undefined {
+  const { updates, attempt, rejected } = input;
+  if (!updates || input.rollback) return current;
+  const finding = input.registry[service.name];
+  const isUsable = finding?.replaces === current.id && !rejected.includes(finding.pin.id);
+  const found = isUsable ? keepIfApplicable(service, finding.pin) : undefined;
+  if (updates === 'automatic' && attempt && attempt.operation !== 'rollback') {
+    // The hooks of the unfinished update may have migrated data, so only a later finding or a rollback replaces it.
+    const begun = keepIfApplicable(service, attempt.imageUpdates?.[service.name]);
+    const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
+    if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;
+  }
+  return found ?? (isResolvedAgain(input.applied, service) ? undefined : current);
+}
+
+/** `pull_policy: always` asks the registry whenever the service's definition changes. */
+export function isResolvedAgain(applied: Applied | null, service: DesiredService): boolean {
+  const before = applied?.desired.services.find(({ name }) => name === service.name);
+  return service.pullPolicy === 'always' && before !== undefined && diffFields(before, service).length > 0;
+}
+
+/** Returns the images that the services of a converged stack are pinned to. */
+export function observeSwarmImages(desired: Desired, swarm: ObservedSwarm): ImagePins {
+  const pins: Record<string, ImagePin> = {};
+  for (const { name, image } of desired.services) {
+    const running = findService(swarm, desired.project, name)?.Spec.TaskTemplate.ContainerSpec.Image ?? '';
+    const { digest } = splitImage(running);
+    if (digest) pins[name] = createDigestPin(image, digest);
+  }
+  return pins;
+}

@@ -1,0 +1,166 @@
+// Sends the changes of a diff to the Swarm. Everything that can fail without harm comes first, and only the services
+// that the diff names are sent.
+import { CAUSES, type Change } from '../../../core/diff/change.ts';
+import { Fault } from '../../../core/fault.ts';
+import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compare-specs.ts';
+import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
+import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
+import { keepEqualConfigs, withFileIds } from '../../../core/swarm/files.ts';
+import { describeHalt, hasStatusOf, isPaused, isRolledBack, toSentUpdate } from '../../../core/swarm/halted-updates.ts';
+import { isResolvedAgain, runsImage } from '../../../core/swarm/images.ts';
+import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
+import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import { isAttemptOf } from '../../images/stack-images.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { findForbiddenChange } from '../forbidden-changes.ts';
+import type { RunContext } from '../stack-runtime.ts';
+import { createFiles } from './files.ts';
+import { waitForRemovedTasks } from './remove.ts';
+import { updateService } from './update-service.ts';
+
+export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+  const { swarm, store } = deps;
+  const { signal } = ctx;
+  const { desired } = stack.resolved;
+  const { changes } = stack.diff;
+  const fault = findForbiddenChange(stack);
+  if (fault) throw fault;
+  const model = (await (stack.resolved.unpinned ?? stack.resolved).model(signal)).swarm;
+  if (!desired.swarm || !model) throw new Error(`stack ${stack.name} was not resolved for Swarm`);
+  // A pre hook may have scaled a service or created a network since the stack was evaluated.
+  const observed = await swarm.observe(signal);
+  const findLive = ({ id }: Change): SwarmService | undefined => observed.services.find(({ ID }) => ID === id);
+  const beginChange = ({ repair, name, cause }: Change): void => {
+    signal.throwIfAborted();
+    ctx.note(`${repair} ${name}: ${CAUSES[cause]}`);
+  };
+  assertNotHalted(deps, stack, observed);
+
+  const fileIds = await createFiles(swarm, desired.swarm, model.contents, observed, signal);
+  await createNetworks(deps, desired.swarm, observed, ctx);
+  const specs = new Map<Change, ServiceSpec>();
+  const digests = new Map<string, string | null>();
+  for (const change of changes.filter(({ repair }) => repair !== 'remove')) {
+    const declared = model.services.get(change.service);
+    if (!declared) throw new Error(`the resolved stack has no service ${change.service}`);
+    const live = findLive(change)?.Spec;
+    const { Labels, TaskTemplate, ...rest } = withFileIds(
+      keepEqualConfigs(declared, live, desired.swarm, observed),
+      fileIds,
+    );
+    const Image = await selectImage(deps, stack, { key: change.service, declared, live, digests }, signal);
+    specs.set(change, {
+      ...rest,
+      Labels: { ...Labels, [OWNER_LABEL]: desired.projectDir },
+      TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate.ContainerSpec, Image } },
+    });
+  }
+
+  for (const change of changes) {
+    if (change.id === null || (change.repair !== 'remove' && change.repair !== 'recreate')) continue;
+    beginChange(change);
+    await swarm.removeService(change.id, signal);
+  }
+  // An interrupted deploy may have removed a service too.
+  await waitForRemovedTasks(deps, desired.project, signal);
+
+  // Updates come first, because they may release a port that a new service publishes.
+  const creations: [Change, ServiceSpec][] = [];
+  for (const [change, spec] of specs) {
+    const live = change.repair === 'recreate' ? undefined : findLive(change);
+    if (!live) {
+      creations.push([change, spec]);
+      continue;
+    }
+    beginChange(change);
+    const edit = (service: SwarmService): ServiceSpec => {
+      const attempt = store.attempt(stack.name);
+      // Without this record, a rollback during a crash would look like an update that was never sent.
+      if (attempt && isAttemptOf(attempt, stack))
+        store.putAttempt({
+          ...attempt,
+          sentUpdates: { ...attempt.sentUpdates, [change.service]: toSentUpdate(service) },
+        });
+      return keepTasks(spec, service.Spec, observed, change.repair === 'start');
+    };
+    await updateService(swarm, live, edit, signal);
+  }
+  for (const [change, spec] of creations) {
+    beginChange(change);
+    await swarm.createService(spec, signal);
+  }
+}
+
+/** Swarm may have halted an update of this deploy after a crash or a timeout, so that nothing has reported it yet. */
+function assertNotHalted({ store }: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
+  const attempt = store.attempt(stack.name);
+  if (!isAttemptOf(attempt, stack)) return;
+  for (const { id, service: key, cause } of stack.diff.changes) {
+    const service = observed.services.find(({ ID }) => ID === id);
+    const sent = attempt?.sentUpdates?.[key];
+    if (!service || !hasStatusOf(service, sent)) continue;
+    if (!isRolledBack(service, sent) && !(isPaused(service) && cause === 'update-paused')) continue;
+    const code = isRolledBack(service, sent) ? 'UPDATE_ROLLED_BACK' : 'UPDATE_PAUSED';
+    throw new Fault(code, describeHalt(observed, service, key, code).message, { data: { service: key } });
+  }
+}
+
+async function createNetworks(
+  { swarm }: Dependencies,
+  { networks }: DesiredSwarm,
+  observed: ObservedSwarm,
+  ctx: RunContext,
+): Promise<void> {
+  const missing = networks.filter(
+    ({ spec }) => !isPredefinedNetwork(spec.Name) && !observed.networks.some(({ Name }) => Name === spec.Name),
+  );
+  const external = missing.find(({ isExternal }) => isExternal);
+  if (external) throw new Fault('ENGINE_REFUSED', formatMissingNetwork(external.spec.Name));
+  for (const { spec } of missing) {
+    ctx.note(`create network ${spec.Name}`);
+    await swarm.createNetwork(spec, ctx.signal);
+  }
+}
+
+interface ImageChoice {
+  readonly key: string;
+  readonly declared: ServiceSpec;
+  readonly live: ServiceSpec | undefined;
+  /** The registry's answers in this deploy, so that services with one tag get one image. */
+  readonly digests: Map<string, string | null>;
+}
+
+/** Appends the registry's digest to a new tag, so that all nodes and all later tasks run the same image. */
+async function selectImage(
+  { swarm }: Dependencies,
+  { images, applied, resolved }: EvaluatedStack,
+  { key, declared, live, digests }: ImageChoice,
+  signal: AbortSignal,
+): Promise<string> {
+  const image = declared.TaskTemplate.ContainerSpec.Image;
+  const running = live?.TaskTemplate.ContainerSpec.Image;
+  const service = resolved.desired.services.find(({ name }) => name === key);
+  const pin = images.pins[key];
+  if (image.includes('@')) return running && runsImage(running, image, undefined) ? running : image;
+  if (running && runsImage(running, image, pin) && (pin || !service || !isResolvedAgain(applied, service)))
+    return running;
+  if (pin) return `${image}@${pin.id}`;
+  if (service?.pullPolicy === 'never') return image;
+  if (!digests.has(image)) digests.set(image, await swarm.resolveImage(image, signal));
+  const digest = digests.get(image);
+  return digest ? `${image}@${digest}` : image;
+}
+
+/** Swarm replaces the tasks for any difference in their template, even for another order or an explicit default. */
+function keepTasks(spec: ServiceSpec, live: ServiceSpec, observed: ObservedSwarm, isForced: boolean): ServiceSpec {
+  const describe = ({ TaskTemplate: { Placement: _placement, ...template } }: ServiceSpec): string =>
+    JSON.stringify([...flattenTaskSpec(template)].sort());
+  const isSame = describe(spec) === describe(withNetworkNames(live, spec, observed));
+  const { Placement = {} } = spec.TaskTemplate;
+  const Platforms = live.TaskTemplate.Placement?.['Platforms'];
+  const ForceUpdate = (live.TaskTemplate.ForceUpdate ?? 0) + (isForced ? 1 : 0);
+  if (!isSame) return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
+  const placement = Platforms ? { ...Placement, Platforms } : Placement;
+  return { ...spec, TaskTemplate: { ...live.TaskTemplate, Placement: placement, ForceUpdate } };
+}

@@ -1,0 +1,58 @@
+// Removes a Swarm stack, or the parts of it that are no longer declared. Volumes are never removed.
+import { asFault, Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { listUndeclaredNetworks } from '../../../core/swarm/diff-networks.ts';
+import { listJobServices } from '../../../core/swarm/job-service.ts';
+import { listStackServices, listStoppingTasks } from '../../../core/swarm/stack-objects.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { RunContext } from '../stack-runtime.ts';
+import { removeUnusedFiles } from './files.ts';
+
+const POLL_MS = 250;
+/** A network stays in use for a moment after its last task has stopped. */
+const NETWORK_TRIES = 8;
+
+export async function removeStack(deps: Dependencies, project: string, signal: AbortSignal): Promise<void> {
+  const { swarm, clock } = deps;
+  const observed = await swarm.observe(signal);
+  for (const { ID } of [...listStackServices(observed, project), ...listJobServices(observed, project)])
+    await swarm.removeService(ID, signal);
+  await waitForRemovedTasks(deps, project, signal);
+  // As on Compose, a network that another stack still uses is kept.
+  for (const { Id } of listUndeclaredNetworks({ project }, observed))
+    for (let tries = 1; !(await swarm.removeNetwork(Id, signal)) && tries < NETWORK_TRIES; tries++)
+      await clock.sleep(POLL_MS, signal);
+  await removeUnusedFiles(swarm, project, null, signal);
+}
+
+/** The containers of a removed service hold their ports and write to their volumes until they have stopped. */
+export async function waitForRemovedTasks(deps: Dependencies, project: string, signal: AbortSignal): Promise<void> {
+  const { swarm, clock, settings } = deps;
+  const startMs = clock.nowMs();
+  for (;;) {
+    const tasks = listStoppingTasks(await swarm.observe(signal), project);
+    if (tasks.length === 0) return;
+    const graceMs = Math.max(...tasks.map(({ Spec }) => Number(Spec.ContainerSpec['StopGracePeriod'] ?? 0) / 1e6));
+    if (clock.nowMs() - startMs > settings.timeoutMs + graceMs)
+      throw new Fault('SETTLE_TIMEOUT', `the tasks of the removed services of stack ${project} did not stop in time`);
+    await clock.sleep(POLL_MS, signal);
+  }
+}
+
+/** Old tasks hold these until the update has completed. A failure is only logged, because the stack is deployed. */
+export async function removeLeftovers(
+  { swarm, redact }: Dependencies,
+  desired: Desired,
+  ctx: RunContext,
+): Promise<void> {
+  if (!desired.swarm) return;
+  try {
+    for (const { Id, Name } of listUndeclaredNetworks(desired, await swarm.observe(ctx.signal)))
+      if (await swarm.removeNetwork(Id, ctx.signal)) ctx.note(`remove network ${Name}`);
+    for (const name of await removeUnusedFiles(swarm, desired.project, desired.swarm, ctx.signal))
+      ctx.note(`remove ${name}`);
+  } catch (error) {
+    ctx.signal.throwIfAborted();
+    ctx.note(`warning: cannot remove unused objects: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+  }
+}

@@ -1,0 +1,107 @@
+// Runs a stack as services of the Swarm that a node manages. Swarm schedules the tasks.
+import type { DiffInput } from '../../../core/diff/context.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { RequiredImages } from '../../../core/images/required-images.ts';
+import { type Applied, hasSameTarget } from '../../../core/state/applied.ts';
+import type { ImagePins } from '../../../core/state/image-pin.ts';
+import type { Health, HealthProblem } from '../../../core/status/health.ts';
+import { diffSwarmStack } from '../../../core/swarm/diff.ts';
+import { assessSwarmHealth } from '../../../core/swarm/health.ts';
+import { observeSwarmImages } from '../../../core/swarm/images.ts';
+import { requireSwarm } from '../../../core/swarm/require-swarm.ts';
+import { getMode, getReplicas } from '../../../core/swarm/spec-fields.ts';
+import { findService } from '../../../core/swarm/stack-objects.ts';
+import type { Dependencies } from '../../dependencies.ts';
+import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import { collectLogTail } from '../log-tail.ts';
+import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
+import { applyChanges } from './apply.ts';
+import { removeLeftovers, removeStack } from './remove.ts';
+import { updateService } from './update-service.ts';
+
+export class SwarmRuntime implements StackRuntime {
+  readonly usesProjectFolder = false;
+  readonly #deps: Dependencies;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
+
+  compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
+    const { store, state } = this.#deps;
+    const { desired, images } = input;
+    const swarm = requireSwarm(input.index.observed);
+    const attempt = store.attempt(desired.stack);
+    const sent = hasSameTarget(attempt, desired.digest, images?.updates ?? {}) ? attempt?.sentUpdates : undefined;
+    return {
+      diff: diffSwarmStack(input, swarm, state.controller.salt.get() ?? ''),
+      health: assessSwarmHealth(input, swarm, sent),
+    };
+  }
+
+  /** Each node pulls for its own tasks. */
+  listRequiredImages(): RequiredImages {
+    return { pull: new Map(), build: [] };
+  }
+
+  observeImages({ resolved, index }: EvaluatedStack): ImagePins {
+    return observeSwarmImages(resolved.desired, requireSwarm(index.observed));
+  }
+
+  /** Swarm rolls an update out after `apply` has returned. */
+  estimateRollout({ resolved }: EvaluatedStack): ReturnType<StackRuntime['estimateRollout']> {
+    const waitsMs = (resolved.desired.swarm?.services ?? []).map(({ spec }) => {
+      const { Delay = 0, Monitor = 0 } = (spec['UpdateConfig'] ?? {}) as { Delay?: number; Monitor?: number };
+      return (Delay + Monitor) / 1e6;
+    });
+    return { applyMs: 0, settleMs: Math.max(0, ...waitsMs) };
+  }
+
+  apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
+    return applyChanges(this.#deps, stack, ctx);
+  }
+
+  /** The cluster keeps the history of each replica, so one observation tells all. */
+  watchHealth(): (stack: EvaluatedStack) => Health {
+    return ({ health }) => health;
+  }
+
+  async readLogTail({ taskId }: HealthProblem): Promise<readonly string[]> {
+    return taskId ? collectLogTail(this.#deps, (options) => this.#deps.swarm.taskLogs(taskId, options)) : [];
+  }
+
+  finishDeploy({ resolved }: EvaluatedStack, ctx: RunContext): Promise<void> {
+    return removeLeftovers(this.#deps, resolved.desired, ctx);
+  }
+
+  async *scale(
+    stack: EvaluatedStack,
+    replicas: ReadonlyMap<string, number>,
+    signal: AbortSignal,
+  ): AsyncIterable<ScaledService> {
+    const { swarm } = this.#deps;
+    const observed = await swarm.observe(signal);
+    const targets = [...replicas].map(([key, after]) => {
+      const service = findService(observed, stack.resolved.desired.project, key);
+      if (!service) throw new Fault('NOT_FOUND', `cannot scale service ${key}: it does not exist in the Swarm`);
+      const mode = getMode(service.Spec);
+      if (mode !== 'replicated') throw new Fault('USAGE', `cannot scale service ${key}: its mode is ${mode}`);
+      return { key, service, after };
+    });
+    for (const { key, service, after } of targets) {
+      const before = getReplicas(service.Spec) ?? 0;
+      if (before !== after)
+        await updateService(
+          swarm,
+          service,
+          ({ Spec }) => ({ ...Spec, Mode: { Replicated: { Replicas: after } } }),
+          signal,
+        );
+      yield { service: key, before, after };
+    }
+  }
+
+  remove({ project }: Pick<Applied, 'project'>, signal: AbortSignal): Promise<void> {
+    return removeStack(this.#deps, project, signal);
+  }
+}
