@@ -1,12 +1,13 @@
 // Predicts the specs of a Swarm stack whose secrets stay closed, by the same rule as for its Compose services: what the
 // deployed and the proposed revision have in common is taken from the stored state.
-import { isDeepStrictEqual } from 'node:util';
 import type { DesiredSwarm } from '../swarm/desired.ts';
 
 /** Matches no real value. Otherwise a branch could replace a reference with a guess, and see if it is in sync. */
 const UNKNOWN = '~unknown';
 
 type Fields = Readonly<Record<string, unknown>>;
+
+const isEqual = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
@@ -19,8 +20,8 @@ function identify(field: string, item: unknown, position: number): unknown {
 }
 
 function rebase(field: string, applied: unknown, baseline: unknown, proposed: unknown): unknown {
-  if (isDeepStrictEqual(applied, baseline)) return proposed;
-  if (isDeepStrictEqual(proposed, baseline)) return applied;
+  if (isEqual(applied, baseline)) return proposed;
+  if (isEqual(proposed, baseline)) return applied;
   if (Array.isArray(proposed) && Array.isArray(applied) && Array.isArray(baseline))
     return proposed.map((item, position) => {
       const id = identify(field, item, position);
