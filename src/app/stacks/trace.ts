@@ -6,11 +6,11 @@ import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import {
   getHostname,
   getNamespace,
-  getServiceKey,
   getTaskName,
   listActiveTasks,
-  listTasks,
+  listTasksBySlot,
 } from '../../core/swarm/service-report.ts';
+import { getServiceKey } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
@@ -47,14 +47,14 @@ function matchTasks(swarm: ObservedSwarm, subject: string): readonly Match[] {
     const project = getNamespace(service);
     const isSelected = project === subject || Name === subject || matchesId(service.ID, subject);
     const active = listActiveTasks(swarm, service);
-    const tasks = listTasks(swarm, service).filter((task) => {
+    const tasks = listTasksBySlot(swarm, service).filter((task) => {
       const name = getTaskName(service, task);
       if (active.includes(task) && (isSelected || name === `${subject}.${task.ID}`)) return true;
       return (
         name === subject || [task.ID, task.Status.ContainerStatus?.ContainerID].some((id) => matchesId(id, subject))
       );
     });
-    const common = { project, service: getServiceKey(service) };
+    const common = { project, service: getServiceKey(service, getNamespace(service)) };
     if (isSelected && tasks.length === 0)
       return [{ ...common, container: Name, image: TaskTemplate.ContainerSpec.Image, task: null, swarmNode: null }];
     return tasks.map((task) => ({

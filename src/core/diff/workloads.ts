@@ -1,7 +1,8 @@
 // Lists what a project has on a node under either runtime, for the checks that must see both.
 import type { RuntimeKind } from '../state/placement.ts';
 import { NAMESPACE_LABEL } from '../swarm/objects.ts';
-import { getServiceKey, listServices } from '../swarm/service-report.ts';
+import { getNamespace, listServices } from '../swarm/service-report.ts';
+import { getServiceKey } from '../swarm/stack-objects.ts';
 import { isStoppedSpec } from '../swarm/stopped.ts';
 import { listProjectContainers, RUNNING } from './containers.ts';
 import type { ObservedIndex } from './observed-index.ts';
@@ -32,7 +33,7 @@ export function listWorkloads(index: ObservedIndex, project: string): readonly W
       runtime: 'swarm',
       kind: 'service',
       name: service.Spec.Name,
-      service: getServiceKey(service),
+      service: getServiceKey(service, getNamespace(service)),
       isRunning: !isStoppedSpec(service.Spec),
     }),
   );

@@ -1,5 +1,7 @@
 // Describes a stack's services and tasks for the operator. A report contains no specs, which may hold secrets.
 import { NAMESPACE_LABEL, type ObservedSwarm, type SwarmService, type SwarmTask } from './objects.ts';
+import { getMode } from './spec-fields.ts';
+import { getServiceKey, hasEnded, isOnReadyNode, listStackServices } from './stack-objects.ts';
 
 export interface TaskReport {
   readonly id: string;
@@ -26,35 +28,25 @@ export interface ServiceReport {
   readonly tasks: readonly TaskReport[];
 }
 
-const ENDED_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
-
-export const hasEnded = ({ Status }: SwarmTask): boolean => ENDED_STATES.has(Status.State);
-
 export const getNamespace = ({ Spec }: SwarmService): string => Spec.Labels?.[NAMESPACE_LABEL] ?? '';
 
-export function getServiceKey(service: SwarmService): string {
-  const [prefix, name] = [`${getNamespace(service)}_`, service.Spec.Name];
-  return name.startsWith(prefix) ? name.slice(prefix.length) : name;
-}
-
+/** Sorted by name. */
 export const listServices = (swarm: ObservedSwarm | undefined, project: string): readonly SwarmService[] =>
-  (swarm?.services ?? [])
-    .filter((service) => getNamespace(service) === project)
-    .sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
+  (swarm ? listStackServices(swarm, project) : []).toSorted((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
 
 /** Lists the tasks by slot, and the oldest of a slot first. */
-export const listTasks = (swarm: ObservedSwarm, { ID }: SwarmService): readonly SwarmTask[] =>
+export const listTasksBySlot = (swarm: ObservedSwarm, { ID }: SwarmService): readonly SwarmTask[] =>
   swarm.tasks
     .filter(({ ServiceID }) => ServiceID === ID)
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
 
 /** The task of a lost node keeps its last reported state, which is usually `running`. */
-export const isOnLostNode = ({ nodes }: ObservedSwarm, { NodeID }: SwarmTask): boolean =>
-  Boolean(NodeID) && nodes.find(({ ID }) => ID === NodeID)?.Status.State !== 'ready';
+export const isOnLostNode = (swarm: ObservedSwarm, task: SwarmTask): boolean =>
+  Boolean(task.NodeID) && !isOnReadyNode(swarm, task);
 
 /** Lists the tasks that run or are about to, including those that are being stopped. */
 export const listActiveTasks = (swarm: ObservedSwarm, service: SwarmService): readonly SwarmTask[] =>
-  listTasks(swarm, service).filter(
+  listTasksBySlot(swarm, service).filter(
     (task) => !hasEnded(task) && !isOnLostNode(swarm, task) && (Boolean(task.NodeID) || isWanted(task)),
   );
 
@@ -68,17 +60,11 @@ export const getTaskName = ({ Spec }: SwarmService, task: SwarmTask): string =>
 export const getHostname = ({ nodes }: ObservedSwarm, id: string): string =>
   nodes.find(({ ID }) => ID === id)?.Description?.Hostname ?? id;
 
-function getMode({ Spec: { Mode } }: SwarmService): ServiceReport['mode'] {
-  if (Mode?.ReplicatedJob) return 'replicated-job';
-  if (Mode?.GlobalJob) return 'global-job';
-  return Mode?.Global ? 'global' : 'replicated';
-}
-
 export function reportService(swarm: ObservedSwarm, service: SwarmService): ServiceReport {
-  const tasks = listTasks(swarm, service);
+  const tasks = listTasksBySlot(swarm, service);
   const isRunning = (task: SwarmTask): boolean =>
     task.Status.State === 'running' && isWanted(task) && !isOnLostNode(swarm, task);
-  const mode = getMode(service);
+  const mode = getMode(service.Spec);
   const wanted = tasks.filter((task) => isWanted(task) && !hasEnded(task));
   const desired = service.Spec.Mode?.Replicated?.Replicas ?? wanted.length;
   const shown = [...Map.groupBy(tasks, getSlot).values()].flatMap((slot) => {
@@ -88,7 +74,7 @@ export function reportService(swarm: ObservedSwarm, service: SwarmService): Serv
     return isExplanation && !current.some(isRunning) ? [last, ...current] : current;
   });
   return {
-    service: getServiceKey(service),
+    service: getServiceKey(service, getNamespace(service)),
     name: service.Spec.Name,
     image: service.Spec.TaskTemplate.ContainerSpec.Image,
     mode,

@@ -3,7 +3,8 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Observed } from '../../core/state/observed.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import { requireSwarm } from '../../core/swarm/require-swarm.ts';
-import { getHostname, hasEnded, listServices, listTasks } from '../../core/swarm/service-report.ts';
+import { getHostname, listServices, listTasksBySlot } from '../../core/swarm/service-report.ts';
+import { hasEnded } from '../../core/swarm/stack-objects.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -13,7 +14,7 @@ export function locateSwarmVolumes(
   swarm: ObservedSwarm,
 ): ReadonlyMap<string, readonly string[]> {
   const tasks = listServices(swarm, project).flatMap((service) => {
-    const started = listTasks(swarm, service).filter(({ Status }) => Status.ContainerStatus?.ContainerID);
+    const started = listTasksBySlot(swarm, service).filter(({ Status }) => Status.ContainerStatus?.ContainerID);
     return started.every(hasEnded) ? started : started.filter((task) => !hasEnded(task));
   });
   const findHosts = (volume: string): readonly string[] =>

@@ -4,14 +4,14 @@ import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../../core/swarm/objects.ts';
 import {
   getHostname,
-  getServiceKey,
+  getNamespace,
   getTaskName,
-  hasEnded,
   isOnLostNode,
   listServices,
-  listTasks,
+  listTasksBySlot,
   reportService,
 } from '../../../core/swarm/service-report.ts';
+import { getServiceKey, hasEnded } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
 import type { LogRequest } from '../control-types.ts';
 
@@ -43,12 +43,12 @@ export async function readSwarmLogs(ctx: OperationContext, request: LogRequest):
 
 const selectServices = (observed: ObservedSwarm, { stack, service }: LogRequest): readonly SwarmService[] =>
   listServices(observed, getProjectName(stack)).filter(
-    (candidate) => service === undefined || getServiceKey(candidate) === service,
+    (candidate) => service === undefined || getServiceKey(candidate, getNamespace(candidate)) === service,
   );
 
 const listSources = (observed: ObservedSwarm, request: LogRequest): readonly LogSource[] =>
   selectServices(observed, request).flatMap((service) =>
-    listTasks(observed, service)
+    listTasksBySlot(observed, service)
       .filter(({ Status }) => Status.ContainerStatus?.ContainerID)
       .map((task) => ({ name: getTaskName(service, task), task })),
   );

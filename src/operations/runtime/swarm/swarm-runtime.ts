@@ -18,6 +18,7 @@ import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.t
 import { applyChanges } from './apply.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
 import { updateService } from './update-service.ts';
+import { waitForTasks } from './wait-for-tasks.ts';
 
 export class SwarmRuntime implements StackRuntime {
   readonly usesProjectFolder = false;
@@ -99,6 +100,8 @@ export class SwarmRuntime implements StackRuntime {
         );
       yield { service: key, before, after };
     }
+    const services = targets.map(({ service }) => service);
+    await waitForTasks(this.#deps, { stack: stack.name, action: 'scale', signal }, services);
   }
 
   remove({ project }: Pick<Applied, 'project'>, signal: AbortSignal): Promise<void> {
