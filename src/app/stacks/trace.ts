@@ -1,5 +1,6 @@
 // Traces containers and Swarm tasks to the commit that deployed them.
 
+import { assumeEmptyEngine } from '../../core/diff/partial-observation.ts';
 import { Fault } from '../../core/fault.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
@@ -68,13 +69,16 @@ function matchTasks(swarm: ObservedSwarm, subject: string): readonly Match[] {
 }
 
 async function findOnNode(ctx: OperationContext, subject: string): Promise<readonly Match[]> {
-  const { containers, swarm, swarmFault } = (await ctx.observer.observe('known')).observed;
+  const { containers, swarm, swarmFault, engineFault } = assumeEmptyEngine(
+    await ctx.observer.observe('known'),
+  ).observed;
   const tasks = swarm ? matchTasks(swarm, subject) : [];
   const others = containers
     .filter(({ project, name, id }) => project === subject || name === subject || matchesId(id, subject))
     .filter(({ name }) => !tasks.some(({ container }) => container === name))
     .map(({ name, service, project, image }) => ({ container: name, service, project, image }));
   if (swarmFault && others.every(({ project }) => project === '')) throw swarmFault;
+  if (engineFault && tasks.length === 0) throw engineFault;
   return [...others, ...tasks];
 }
 

@@ -58,7 +58,7 @@ export async function checkRegistry(
   const applied = store.applied(stack);
   const isSwarm = applied?.runtime === 'swarm';
   const last = state.stack.imageChecks.get(stack);
-  const deployed = applied ? readAppliedImages(applied, await ctx.observer.observe('known')) : {};
+  const deployed = applied ? readAppliedImages(applied, await ctx.observer.observeFor(applied)) : {};
   const updates: Record<string, RegistryUpdate> = {};
   const found: { from: ImagePin; to: ImagePin }[] = [];
   const failures = new Map<string, Fault>();

@@ -51,7 +51,7 @@ export async function loadPinnedModel(
   const { desired } = source;
   const applied = deps.store.applied(desired.stack);
   if (source.unpinned || !applied) return model;
-  const index = await observer.observe('known');
+  const index = await observer.observeFor({ runtime: desired.swarm ? 'swarm' : 'compose' });
   const { pins } = (desired.swarm ? selectSwarmImages : selectImages)({
     desired,
     index,

@@ -7,7 +7,6 @@ import { asFault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import type { EventReason, HookRecord, RunRecord } from '../../core/status/event.ts';
-import { requireSwarm } from '../../core/swarm/require-swarm.ts';
 import type { Written } from '../../ports/files.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
@@ -44,10 +43,10 @@ async function runUninstall(
   const { deps, observer } = ctx;
   const { store, state, clock } = deps;
   const runtime = ctx.runtimeFor(applied);
-  const index = await observer.observe('known');
-  // No hook may run while the services cannot be removed.
-  if (applied.runtime === 'swarm') requireSwarm(index.observed);
-  let serviceFiles: Written = {};
+  // No hook may run while the stack cannot be removed.
+  const index = await observer.observeFor(applied);
+  // A stack without a project folder keeps the record of the files that an earlier Compose stack left.
+  let serviceFiles: Written = runtime.usesProjectFolder ? {} : store.written(applied.stack);
   const hooks: HookRecord[] = [];
   const record: RunRecord = {
     id: clock.id(),
@@ -103,10 +102,11 @@ async function runUninstall(
 
   async function removeResources(): Promise<void> {
     // Observe after the pre hooks, because a job may have created a volume.
-    const { observed } = await observer.observe('known');
+    const { observed } = await observer.observeFor(applied);
     recordOrphanedVolumes(deps, applied, observed);
     await recordLeftData(deps, applied);
     await runtime.remove(applied, signal);
+    if (!runtime.usesProjectFolder) return;
     await removePlaintext(deps, applied.stack);
     serviceFiles = await removeTrackedFiles(deps, applied.stack, signal);
   }

@@ -2,9 +2,10 @@
 // call.
 
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
-import { indexSwarmOnly } from '../../core/diff/partial-observation.ts';
+import { assumeEmptyEngine, findObservationFault, indexSwarmOnly } from '../../core/diff/partial-observation.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
+import type { Placement } from '../../core/state/placement.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -51,6 +52,15 @@ export class EngineObserver {
     this.#next = Object.assign(request, { promise });
     this.#running = promise.catch(() => {});
     return promise;
+  }
+
+  /** Observes the node for one stack, and throws unless its half of the node was read. The other half may look empty. */
+  async observeFor(stack: Placement): Promise<ObservedIndex> {
+    const known = await this.observe('known');
+    const index = stack.runtime === 'swarm' ? await this.includeSwarm(known) : known;
+    const fault = findObservationFault(index.observed, stack);
+    if (fault) throw fault;
+    return assumeEmptyEngine(index);
   }
 
   /** Adds the cluster to an observation that was made before the node was known to have a Swarm stack. */
