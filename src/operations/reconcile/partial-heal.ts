@@ -23,6 +23,8 @@ export function planPartialHeal(
   const { applied, diff, images, index, resolved, stack } = evaluated;
   // A partial heal neither pulls images nor writes files.
   const hasInputs = (service: DesiredService): boolean => {
+    // On Swarm, the nodes pull the images, and the files are configs.
+    if (resolved.desired.swarm) return true;
     const pin = images.pins[service.name];
     const isAppliedImage = pin !== undefined && findPinnedImage(index, pin) !== undefined;
     return isAppliedImage && (service.mounts.length === 0 || areFilesWritten(ctx.deps, stack));
@@ -55,10 +57,10 @@ export function planHealsAfterFailure(
   const heals: EvaluatedStack[] = [];
   if (applied?.diff.situation === 'drift' && !isAttemptOf(attempt, applied)) {
     // A missing server may be one that the deploy removed on purpose, unless the deploy stopped at its migration.
-    const mayCreateAny = hasOneShotFailed && !hasReplacedServer(applied);
+    const mayCreateAny = hasOneShotFailed && !applied.resolved.desired.swarm && !hasReplacedServer(applied);
     const isUnchanged = (before: DesiredService): boolean =>
       failed?.resolved.desired.services.some(
-        (after) => after.name === before.name && isSameDefinition(before, after) && !failed.images.updates[after.name],
+        (after) => after.name === before.name && isSameDefinition(before, after) && describeSwarmSpec(applied, before) === describeSwarmSpec(failed, after) && !failed.images.updates[after.name],
       ) ?? false;
     heals.push(planPartialHeal(ctx, applied, excluded, (service) => mayCreateAny || isUnchanged(service)));
   }
@@ -70,6 +72,10 @@ export function planHealsAfterFailure(
   }
   return heals.filter(({ diff }) => diff.changes.length > 0);
 }
+
+/** Unlike the definition, the spec of a Swarm service covers its replicas, configs and secrets. */
+const describeSwarmSpec = ({ resolved }: EvaluatedStack, { name }: DesiredService): string =>
+  JSON.stringify(resolved.desired.swarm?.services.find(({ key }) => key === name) ?? null);
 
 /** Pre hooks other than backups may have stopped a service on purpose, or changed data that it must not see. */
 function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): boolean {

@@ -48,7 +48,7 @@ it('does not mistake a local project for a stack on another node or runtime', as
   sim.world.clearCalls();
   const uninstallAt = (placement) => sim.run(uninstall(sim.ctx, { ...readApplied(), ...placement }, 'test', signal));
   const refusal = { code: 'NODE_UNKNOWN', data: { node: 'edge' } };
-  await expect(uninstallAt({ runtime: 'swarm' })).rejects.toMatchObject({ code: 'USAGE', data: { runtime: 'swarm' } });
+  await expect(uninstallAt({ runtime: 'nomad' })).rejects.toMatchObject({ code: 'USAGE', data: { runtime: 'nomad' } });
   await expect(uninstallAt({ node: 'edge' })).rejects.toMatchObject(refusal);
   sim.deps.store.putApplied({ ...readApplied(), stack: 'shop@edge', node: 'edge' });
   await expect(sim.run(runLifecycleAction(sim.ctx, 'shop@edge', 'stop', signal))).rejects.toMatchObject(refusal);

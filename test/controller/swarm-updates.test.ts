@@ -1,0 +1,101 @@
+// The controller leaves rescheduling and failed updates to Swarm, and never sends a halted update again.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { CRASHING, SwarmFixture, WEB } from '../operations/runtime/swarm-fixture.ts';
+import { READY } from './node-fleet.ts';
+
+const withAction = (service: object, failure_action: string) => ({
+  ...service,
+  deploy: { replicas: 2, update_config: { failure_action } },
+});
+
+let shop: SwarmFixture;
+beforeEach(() => {
+  shop = new SwarmFixture();
+});
+afterEach(() => shop.dispose());
+
+async function start(services: object, settings = ''): Promise<void> {
+  shop.declare(services, settings);
+  await shop.start();
+  await shop.until({ shop: READY });
+  shop.world.clearCalls();
+}
+
+it.each([
+  ['rollback', 'False RolledBack'],
+  ['pause', 'False Failed'],
+])('sends an update once that ends in a %s, also across a restart', async (action, state) => {
+  await start({ web: withAction(WEB, action) });
+  shop.declare({ web: withAction(CRASHING, action) });
+  await shop.until({ shop: state });
+  expect(shop.readReady('shop')?.message).toContain('non-zero exit (3)');
+  await shop.stop();
+  shop.sim.crash();
+  await shop.start();
+  await shop.wait(20_000);
+  expect(shop.readState('shop')).toBe(state);
+  expect(shop.listCalls()).toEqual(['update shop_web']);
+  shop.declare({ web: withAction({ image: 'windlass-test/web:2' }, action) });
+  await shop.until({ shop: READY });
+});
+
+it('notices a rollback that happened during a crash, and retries only on a manual apply', async () => {
+  shop.declare({ web: withAction(WEB, 'rollback') });
+  await shop.apply();
+  shop.declare({ web: withAction(CRASHING, 'rollback') });
+  shop.world.clearCalls();
+  shop.world.crashAt(1, 'after', 'mutating');
+  await shop.apply();
+  shop.sim.crash();
+  await shop.wait(10_000);
+  shop.world.clearCalls();
+  await shop.start();
+  await shop.until({ shop: 'False RolledBack' });
+  expect(shop.listCalls()).toEqual([]);
+  await shop.stop();
+  expect(await shop.apply()).toMatchObject({ code: 'UPDATE_ROLLED_BACK', data: { log: ['boom'] } });
+  expect(shop.listCalls()).toEqual(['update shop_web']);
+});
+
+it('rolls back only the services that Swarm has not', async () => {
+  await start({ db: WEB, web: withAction(WEB, 'rollback') }, 'onFailure: rollback');
+  shop.declare({ db: { image: 'windlass-test/web:2' }, web: withAction(CRASHING, 'rollback') }, 'onFailure: rollback');
+  await shop.until({ shop: 'False RolledBack' });
+  await shop.wait(20_000);
+  expect(shop.listCalls()).toEqual(['update shop_db', 'update shop_web', 'update shop_db']);
+  expect(shop.readContainer('db').Image).toBe(WEB.image);
+  expect(shop.sim.deps.store.attempt('shop')).toBeNull();
+});
+
+it('heals the unchanged services while an update is rolled back', async () => {
+  await start({ db: WEB, side: WEB, web: withAction(WEB, 'rollback') });
+  shop.declare({ db: WEB, side: { image: 'windlass-test/web:2' }, web: withAction(CRASHING, 'rollback') });
+  await shop.until({ shop: 'False RolledBack' });
+  shop.world.clearCalls();
+  shop.swarm.removeService('shop_db');
+  await shop.wait(10_000);
+  expect(shop.listCalls()).toEqual(['create shop_db']);
+});
+
+it.each([
+  ['heal', ['update shop_web']],
+  ['warn', []],
+])('follows drift: %s', async (policy, calls) => {
+  await start({ web: WEB }, `drift: ${policy}`);
+  shop.swarm.scale('shop_web', 3);
+  await shop.wait(10_000);
+  expect(shop.listCalls()).toEqual(calls);
+});
+
+it('does not count the tasks of a dead node, and is Ready again without a deploy', async () => {
+  await start({ agent: { ...WEB, deploy: { mode: 'global' } }, web: { ...WEB, deploy: { replicas: 3 } } });
+  shop.swarm.setNodeState('worker1', 'down');
+  expect(await shop.evaluate()).toMatchObject({
+    diff: { changes: [] },
+    health: { state: 'waiting', problems: [{ service: 'web' }] },
+  });
+  await shop.wait(20_000);
+  expect((await shop.evaluate()).health.state).toBe('healthy');
+  await shop.until({ shop: READY });
+  expect(shop.listCalls()).toEqual([]);
+});
