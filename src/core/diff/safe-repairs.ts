@@ -35,7 +35,9 @@ export function selectSafeRepairs({ desired, applied, changes, excluded, mayCrea
     const service = desired.services.find(({ name }) => name === change.service);
     if (!service || isOneShot(applied, service)) return false;
     // Every repair on Swarm sends the whole spec, so it needs the same care as a new container.
-    const isSafe = desired.swarm ? change.repair !== 'refuse' && change.cause !== 'update-paused' && mayCreate(service) : SAFE_CAUSES.has(change.cause);
+    const isSafe = desired.swarm
+      ? change.repair !== 'refuse' && change.cause !== 'update-paused' && mayCreate(service)
+      : SAFE_CAUSES.has(change.cause);
     if (!isSafe) return false;
     if ([service.name, ...service.parents].some((name) => excluded.has(name) || replaced.has(name))) return false;
     return change.repair !== 'create' || mayCreate(service);

@@ -80,6 +80,9 @@ export function assessService({ swarm, service, key, oneShot, nowMs, sent }: Ser
   }
   if (isStuck || (isPaused(service) && failure && !mustComplete))
     return result('failed', describeHalt(swarm, service, key, 'UPDATE_PAUSED'));
+  // The reason why the next task cannot be placed matters more than why the last one ended.
+  const pending = unready.find(({ task }) => task.Status.State === 'pending' && task.Status.Err);
+  if (pending) return report('waiting', 'SETTLE_TIMEOUT', count, pending.task);
   if (worst && failure) {
     const isTrying = ['starting', 'running'].includes(worst.task.Status.State);
     const isLooping = worst.failures.length >= CRASH_LOOP_FAILURES && !isTrying && !isUpdating;

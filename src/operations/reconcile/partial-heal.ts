@@ -60,7 +60,11 @@ export function planHealsAfterFailure(
     const mayCreateAny = hasOneShotFailed && !applied.resolved.desired.swarm && !hasReplacedServer(applied);
     const isUnchanged = (before: DesiredService): boolean =>
       failed?.resolved.desired.services.some(
-        (after) => after.name === before.name && isSameDefinition(before, after) && describeSwarmSpec(applied, before) === describeSwarmSpec(failed, after) && !failed.images.updates[after.name],
+        (after) =>
+          after.name === before.name &&
+          isSameDefinition(before, after) &&
+          describeSwarmSpec(applied, before) === describeSwarmSpec(failed, after) &&
+          !failed.images.updates[after.name],
       ) ?? false;
     heals.push(planPartialHeal(ctx, applied, excluded, (service) => mayCreateAny || isUnchanged(service)));
   }

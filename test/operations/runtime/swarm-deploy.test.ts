@@ -41,7 +41,11 @@ describe('the plan', () => {
     const { diff } = await shop.evaluate();
     expect(diff.situation).toBe('drift');
     expect(JSON.stringify(diff)).not.toContain('Zx81');
-    expect(await shop.listChanges()).toEqual(['update a service-edited', 'update b scaled-down', 'create c service-missing']);
+    expect(await shop.listChanges()).toEqual([
+      'update a service-edited',
+      'update b scaled-down',
+      'create c service-missing',
+    ]);
     expect(await shop.apply()).toBeUndefined();
     expect(await shop.listChanges()).toEqual([]);
   });
@@ -101,7 +105,11 @@ describe('success', () => {
       zero: { ...WEB, deploy: { replicas: 0 } },
     };
     await deploy(services);
-    expect(shop.sim.deps.store.applied('shop')?.roles).toEqual({ job: 'completed', once: 'completed', zero: 'running' });
+    expect(shop.sim.deps.store.applied('shop')?.roles).toEqual({
+      job: 'completed',
+      once: 'completed',
+      zero: 'running',
+    });
     await deploy({ ...services, web: WEB });
     expect(shop.listCalls()).toEqual(['create shop_web']);
   });
@@ -109,8 +117,18 @@ describe('success', () => {
   it.each([
     ['a crash loop', CRASHING, 'SERVICE_CRASHED', 'non-zero exit (3)'],
     ['a rejected task', { image: 'windlass-test/none:1' }, 'IMAGE_PULL_FAILED', 'No such image'],
-    ['a pending task', { ...WEB, deploy: { placement: { constraints: ['node.labels.a == b'] } } }, 'SETTLE_TIMEOUT', 'no suitable node'],
-    ['a failed job', { ...CRASHING, deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } }, 'ONE_SHOT_FAILED', 'non-zero exit (3)'],
+    [
+      'a pending task',
+      { ...WEB, deploy: { placement: { constraints: ['node.labels.a == b'] } } },
+      'SETTLE_TIMEOUT',
+      'no suitable node',
+    ],
+    [
+      'a failed job',
+      { ...CRASHING, deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } },
+      'ONE_SHOT_FAILED',
+      'non-zero exit (3)',
+    ],
   ])('fails on %s, with its reason', async (_name, web, code, reason) => {
     shop.declare({ web }, 'timeout: 20s');
     expect(await shop.apply()).toMatchObject({ code, message: expect.stringContaining(reason) });
