@@ -199,6 +199,27 @@ const optionalFields = {
   dataCreatedAt: Type.Optional(
     mapOf({ type: 'string' }, Line, 'when the volume or folder of each payload was created, by `KIND NAME`'),
   ),
+  /** Where the volumes of a Swarm stack were. */
+  swarm: Type.Optional(
+    Type.Object(
+      {
+        nodes: mapOf({ type: 'string' }, Line, 'the host name of the Swarm node, by volume key'),
+        /** `constraints` is null if a restore had replaced those in the stack's files. */
+        services: Type.Array(
+          Type.Object(
+            {
+              name: Service,
+              volumes: Type.Array(Line, { maxItems: 10_000 }),
+              constraints: orNull(Type.Array(Line, { maxItems: 1_000 })),
+            },
+            strict,
+          ),
+          { maxItems: 10_000 },
+        ),
+      },
+      strict,
+    ),
+  ),
   /** The archive that was last restored into the stack. */
   restoredFrom: Type.Optional(Digest),
   requestedPorts: Type.Optional(

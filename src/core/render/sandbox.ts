@@ -81,6 +81,11 @@ export function sandboxProject(text: string, projects: readonly string[], direct
       value = mapField(value, 'volumes', (mounts) =>
         mounts.kind !== 'array' ? mounts : { kind: 'array', items: mounts.items.filter(isInside) },
       );
+      // On Swarm, a proxy reads the labels of the service.
+      value = mapField(value, 'deploy', (deploy) => ({
+        kind: 'object',
+        entries: getRawEntries(deploy).filter(({ key }) => key !== 'labels'),
+      }));
       // Drop static addresses, which the original still uses.
       value = mapField(value, 'networks', (networks) =>
         mapEntries(networks, (entry) => ({

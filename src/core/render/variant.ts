@@ -50,6 +50,8 @@ export interface Variant {
   readonly enclosed?: readonly string[];
   /** Replaces shared and anonymous data with the project's own. */
   readonly private?: PrivateData;
+  /** Replaces the placement constraints of Swarm services, by service. */
+  readonly constraints?: Readonly<Record<string, readonly string[]>>;
   /** Overrides the stored generation. */
   readonly generation?: Generation;
 }

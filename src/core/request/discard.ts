@@ -5,6 +5,8 @@ import { formatSize } from '../size.ts';
 export interface ReplacedData {
   readonly kind: 'volume' | 'folder';
   readonly name: string;
+  /** The node that holds a volume of a Swarm stack. */
+  readonly node?: string;
 }
 
 export interface Discard extends ReplacedData {
@@ -17,8 +19,8 @@ export interface Discard extends ReplacedData {
 
 export const formatUtcMinute = (ms: number): string => new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
 
-const formatName = ({ kind, name, sizeBytesAtMost }: Discard): string =>
-  `${kind} ${name}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
+const formatName = ({ kind, name, node, sizeBytesAtMost }: Discard): string =>
+  `${kind} ${name}${node === undefined ? '' : ` on node ${node}`}${sizeBytesAtMost === null ? '' : ` (up to ${formatSize(sizeBytesAtMost)})`}`;
 
 export const formatDiscard = (discard: Discard): string =>
   discard.sinceMs === null

@@ -81,6 +81,8 @@ export interface ObservedVolume {
   readonly project: string;
   readonly key: string;
   readonly configHash: string;
+  /** The Swarm stack that created the volume. */
+  readonly namespace?: string;
   /** The volume was created by a restore. */
   readonly isRestored?: true;
 }

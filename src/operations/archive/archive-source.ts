@@ -122,6 +122,7 @@ export class ArchiveSource implements Source {
       ...(ports ? { ports } : {}),
       ...(isolated ? { isolated } : {}),
       ...(enclosed ? { enclosed } : {}),
+      ...(synthetic.constraints ? { constraints: synthetic.constraints } : {}),
       ...(synthetic.private ? { private: synthetic.private } : {}),
       ...(generation ? { generation } : {}),
     };

@@ -21,6 +21,7 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
 import { assertDataNotSwitching } from '../restore/switch/switch-lock.ts';
+import { openSwarmBackup } from '../runtime/swarm/data/backup-context.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
@@ -179,17 +180,19 @@ async function refreshDumps(
 
 /** A cold backup (`isCold`) archives all volumes and ignores the selection in the app's backup.yaml. */
 async function writeArchive(
-  ctx: OperationContext,
+  nodeCtx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
   { signal, note = () => {}, move, purpose = 'backup', onTransfer }: BackupOptions,
   onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
+  const { stack, resolved } = subject;
+  const { desired } = resolved;
+  const swarm = desired.swarm ? await openSwarmBackup(nodeCtx, desired, signal) : null;
+  const ctx = swarm?.ctx ?? nodeCtx;
   const { deps } = ctx;
   const { archives, payloads } = deps;
   if (!archives || !payloads) throw new Fault('USAGE', 'no archive store is configured');
-  const { stack, resolved } = subject;
-  const { desired } = resolved;
   // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
   const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
@@ -201,6 +204,8 @@ async function writeArchive(
     throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
       data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
     });
+  const locations = captured.map(({ source }) => source);
+  await swarm?.checkSources(locations, purpose === 'safety', note);
   for (const omission of notCaptured) note(`not backed up: ${omission}`);
   const inRestic = selectResticSources(settings, captured);
   // Open the repository before quiescing, so that a lock wait or an error causes no downtime.
@@ -236,6 +241,7 @@ async function writeArchive(
       note,
       onTransfer,
     });
+    await swarm?.assertUnmoved(locations);
     if (restartFault) onRestartFault(restartFault);
     const put = async (bytes: Uint8Array) => {
       const blob = await archives.store.putBlob(toStream(bytes), signal);
@@ -252,7 +258,9 @@ async function writeArchive(
     });
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
       note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
-    const { bytes } = encodeManifest(manifest);
+    const { bytes } = encodeManifest(
+      swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit) } : manifest,
+    );
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));

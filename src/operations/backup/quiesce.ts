@@ -1,5 +1,6 @@
 // Quiesces and restarts services. Containers are recorded first, so that the next operation restarts them after a
 // crash.
+
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
@@ -7,6 +8,8 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
+import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
 import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
 
 /** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
@@ -59,6 +62,11 @@ export async function quiesceStack(
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
+  if (isSwarmStack(ctx, stack)) {
+    const services = await planServiceQuiesce(ctx, project, modes, signal);
+    if (services.length > 0) state.stack.quiesced.put(stack, services);
+    return quiesceServices(ctx, services, signal);
+  }
   const quiesced = await planQuiesce(ctx, stack, modes);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
   // A resumed move must keep the containers that it has already recorded.
@@ -125,7 +133,8 @@ export async function restartQuiesced(
   const quiesced = listQuiescedContainers(ctx, stack);
   if (quiesced.length === 0) return null;
   const cause = getQuiesceCause(ctx, stack);
-  const fault = await restartContainers(ctx, stack, quiesced, options);
+  const restart = quiesced.some(({ service }) => service) ? restartServices : restartContainers;
+  const fault = await restart(ctx, stack, quiesced, options);
   deps.state.stack.quiesced.delete(stack);
   if (fault) {
     const message = `after a ${cause}, ${deps.redact(fault.message)}`;

@@ -1,5 +1,6 @@
 // Reads the data of a backup with as little downtime as possible. Data that can be copied while the services run is
 // only updated while they are quiesced, and is stored after they have restarted. Other data is stored meanwhile.
+
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
@@ -15,6 +16,8 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
+import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
+import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { quiesceStack, restartQuiesced } from './quiesce.ts';
 
@@ -96,11 +99,10 @@ class SourceReader {
 
   /** Does everything that can be done before the services stop. */
   async #prepare(): Promise<void> {
-    const { project, payloads, sources, modes, move, signal } = this.#input;
-    const containers = await observeProjectContainers(this.#ctx, project);
-    const running = containers.filter(({ state }) => state === 'running' || state === 'restarting');
-    this.#running = new Set(running.map(({ service }) => service));
-    const hasDowntime = move === undefined && running.some(({ service }) => (modes.get(service) ?? 'none') !== 'none');
+    const { payloads, sources, modes, move, signal } = this.#input;
+    const running = await this.#listRunningServices();
+    this.#running = new Set(running);
+    const hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
     for (const entry of sources) {
       const { source, label, exclude } = entry;
       const options = { signal, exclude, onStall: (detail: string) => this.#warnOfStall(detail) };
@@ -118,6 +120,13 @@ class SourceReader {
           (await payloads.measure?.(source, options)) ?? (await this.#findLastSize(entry)),
         );
     }
+  }
+
+  async #listRunningServices(): Promise<readonly string[]> {
+    const { stack, project, signal } = this.#input;
+    if (isSwarmStack(this.#ctx, stack)) return listActiveServiceKeys(this.#ctx, project, signal);
+    const containers = await observeProjectContainers(this.#ctx, project);
+    return containers.flatMap(({ state, service }) => (state === 'running' || state === 'restarting' ? service : []));
   }
 
   async #updateStaged(): Promise<void> {

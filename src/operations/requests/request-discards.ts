@@ -1,12 +1,14 @@
 // Reports the live data that a request would replace or delete, so that approvers can see what is at stake.
+
 import { Fault } from '../../core/fault.ts';
-import type { Discard } from '../../core/request/discard.ts';
+import type { Discard, ReplacedData } from '../../core/request/discard.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import type { DiscardsRecord } from '../../state/records/discards.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listDataReplacedByArchive, measureDiscards } from '../restore/plan/discards.ts';
+import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
 import { resolvePurgeVolumes } from './purge.ts';
 
 /**
@@ -20,22 +22,30 @@ export async function listRequestDiscards(
 ): Promise<readonly Discard[]> {
   const { deps } = ctx;
   if (request.kind === 'Purge') {
-    const selection = await resolvePurgeVolumes(ctx, request);
+    const selection = await resolvePurgeVolumes(ctx, request, signal);
     if (selection.kind === 'wait') throw new Fault('NOT_FOUND', selection.why);
-    const volumes = [...selection.names].sort().map((name) => ({ kind: 'volume' as const, name }));
+    const volumes = selection.volumes.map(({ name, node }) => ({
+      kind: 'volume' as const,
+      name,
+      ...(node && { node }),
+    }));
     return measureDiscards(ctx, request.stack, volumes, null, signal);
   }
   if (request.kind !== 'Restore' && request.kind !== 'Recover') return [];
   const { archives } = requireArchiveTools(deps);
   const measureReplaced = async (archive: string, target: string): Promise<readonly Discard[]> => {
     const { manifest } = await readArchive(archives, archive);
-    return measureDiscards(
-      ctx,
-      target,
-      listDataReplacedByArchive(deps, deps.store.applied(target), manifest),
-      manifest.madeAtMs,
-      signal,
-    );
+    const applied = deps.store.applied(target);
+    const replaced = listDataReplacedByArchive(deps, applied, manifest);
+    const located = applied?.desired.swarm ? await locateVolumes(ctx.forStack(target), applied.desired, signal) : null;
+    const withNode = (data: ReplacedData): ReplacedData => {
+      const location = located?.volumes.get(data.name);
+      if (location === undefined) return data;
+      if (location instanceof Fault) throw location;
+      if (location.holder instanceof Fault) throw location.holder;
+      return { ...data, node: location.holder.node.name };
+    };
+    return measureDiscards(ctx, target, replaced.map(withNode), manifest.madeAtMs, signal);
   };
   if (request.kind === 'Restore') return measureReplaced(request.archive, getRequestTarget(request));
   const { members } = await readRequestedGroup(archives, request);

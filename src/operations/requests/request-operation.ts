@@ -169,7 +169,9 @@ export function listOperationLeases(work: RequestOperation): readonly string[] {
 /** Describes the planned changes for the preview and the run history. */
 export const describeOperationChanges = (work: RequestOperation): readonly string[] =>
   work.operation === 'purge'
-    ? work.plan.volumes.map((volume) => `remove the volume ${volume.name} and its data`)
+    ? work.plan.volumes.map(
+        ({ name, node }) => `remove the volume ${name}${node ? ` on node ${node}` : ''} and its data`,
+      )
     : work.plan.lines;
 
 /** Executes the plan and returns a summary. The caller holds the leases. A repeated call with the same `id` resumes. */

@@ -3,6 +3,7 @@
 import { join, resolve } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
+import { replaceConstraints } from '../../core/render/constraints.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import { withPrivateData } from '../../core/render/private-data.ts';
@@ -71,7 +72,8 @@ async function runCompose(
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 
-  const relocated = variant.private ? withPrivateData(output, variant.private, scratch.tree) : null;
+  const pinned = variant.constraints ? replaceConstraints(output, variant.constraints) : null;
+  const relocated = variant.private ? withPrivateData(pinned ?? output, variant.private, scratch.tree) : pinned;
   const stripped = variant.enclosed
     ? sandboxProject(relocated ?? output, variant.enclosed, scratch.tree)
     : (withoutPorts(relocated ?? output, variant) ?? relocated);

@@ -9,6 +9,7 @@ import { deleteSyntheticCommits, releaseRestorePins } from '../../state/syntheti
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
 import { getTreeDir } from '../resolve/paths.ts';
+import { findVolumeNode } from '../runtime/swarm/data/restore-context.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
 import { isInOverlay } from './plan/discards.ts';
 import type { RestoreJournal } from './restore-journal.ts';
@@ -55,7 +56,9 @@ function retain(
   untilMs: number,
 ): void {
   const stored = kind === 'volume' ? 'volume' : 'folder';
-  putRetainedData(ctx.deps.state, { kind: stored, name, stack: plan.target, restore: record.id, sinceMs, untilMs });
+  const { node } = findVolumeNode(plan, name) ?? {};
+  const place = { name, stack: plan.target, ...(node && { node }) };
+  putRetainedData(ctx.deps.state, { kind: stored, ...place, restore: record.id, sinceMs, untilMs });
 }
 
 function retainReplacedData(journal: RestoreJournal, nowMs: number): void {

@@ -16,6 +16,9 @@ import { runPhase } from '../hooks/run-phase.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { getTreeDir } from '../resolve/paths.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
+import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
+import { getPlannedRuntime } from '../runtime/swarm/data/restore-context.ts';
+import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 
 export interface BootOptions {
@@ -96,7 +99,8 @@ export async function runFirstBoot(
     if (result?.fault) throw result.fault;
   }
   note(`stopping ${name}`);
-  await stopCleanly(ctx, evaluated.resolved.desired, signal);
+  const { desired } = evaluated.resolved;
+  await (plan.volumeNodes ? stopStackServices(ctx, desired.project, signal) : stopCleanly(ctx, desired, signal));
 }
 
 /** Removes the temporary stack and its own volumes, but keeps the staged volumes. It is idempotent. */
@@ -108,9 +112,11 @@ export async function removeFirstBoot(ctx: OperationContext, plan: RestorePlan, 
   // The generation is stored first, so without it there is nothing to remove.
   if (state.stack.generations.get(name) === null) return;
   const project = getProjectName(name);
-  await ctx.runtimeFor(name).remove({ project }, signal);
-  const { volumes } = (await ctx.observer.observe('known')).observed;
-  for (const volume of volumes) if (volume.project === project) await payloads.removeVolume(volume.name, signal);
+  await ctx.node.runtime(getPlannedRuntime(plan)).remove({ project }, signal);
+  if (plan.volumeNodes) await removeScratchVolumes(ctx, project, signal);
+  else
+    for (const volume of (await ctx.observer.observe('known')).observed.volumes)
+      if (volume.project === project) await payloads.removeVolume(volume.name, signal);
   await files.removeFolder(`${settings.stateDir}/stacks/${name}`);
   state.clearStack(name, 'reset');
   state.archive.syntheticCommits.delete(computeSyntheticId(buildBootCommit(plan)));

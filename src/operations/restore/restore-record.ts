@@ -29,7 +29,12 @@ export const createRestoreRecord = (
   items: {},
 });
 
-export async function listProjectVolumes(ctx: OperationContext, stack: string): Promise<readonly string[]> {
+/** Lists none for a Swarm stack: a node that did not answer earlier would make its old volumes look new. */
+export async function listProjectVolumes(
+  ctx: OperationContext,
+  { target: stack, volumeNodes }: RestorePlan,
+): Promise<readonly string[]> {
+  if (volumeNodes) return [];
   const project = getProjectName(stack);
   const { volumes } = (await ctx.forStack(stack).observer.observe('known')).observed;
   return volumes.filter((volume) => volume.project === project).map((volume) => volume.name);

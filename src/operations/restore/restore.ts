@@ -14,6 +14,7 @@ import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
 import { findInterruption } from '../runtime/node-outage.ts';
+import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from '../runtime/swarm/data/restore-context.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { withLeases } from '../with-leases.ts';
@@ -49,7 +50,7 @@ export const isRestoreRunning = ({ state }: Pick<Dependencies, 'state'>, id: str
  * throws.
  */
 export async function restore(parent: OperationContext, plan: RestorePlan, options: RestoreOptions): Promise<void> {
-  const ctx = parent.forStack(plan.target);
+  const ctx = openRestoreContext(parent, plan);
   const { store, state, clock } = ctx.deps;
   if (computeSyntheticId(plan.made) !== plan.commit)
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
@@ -59,7 +60,8 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
   if (other) throw new Fault('LOCK_HELD', `cannot restore ${plan.target}: restore ${other.id} has not finished`);
   const id = options.id ?? clock.id();
   if (ctx.deps.state.request.restores.get(id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
-  const volumes = await listProjectVolumes(ctx, plan.target);
+  await assertPlannedNodes(ctx, plan, options.signal);
+  const volumes = await listProjectVolumes(ctx, plan);
   // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
   await withLeases(ctx.deps, listLeasedStacks(plan), { signal: options.signal, outermost: true }, (signal) => {
     const record = {
@@ -90,7 +92,8 @@ export async function resumeRestore(
       // Another process may have continued the restore until it released the lease.
       const current = ctx.deps.state.request.restores.get(id);
       if (current?.endedAtMs !== 0) return;
-      const targetCtx = ctx.forStack(current.plan.target);
+      const targetCtx = openRestoreContext(ctx, current.plan);
+      await assertPlannedNodes(targetCtx, current.plan, signal);
       const { payloads, settings } = targetCtx.deps;
       // A helper container outlives its process and its connection, and may still be writing to the data.
       await payloads?.removeStaleHelpers(settings.hasEnded, signal);
@@ -174,6 +177,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'switched') {
     await releaseProviders(journal, commit, signal);
     const evaluated = await evaluateForRestore(journal.ctx, target, commit);
+    await assertRestoredPins(journal.ctx, journal.plan, evaluated.resolved.desired, signal);
     const applied = store.applied(target);
     // An earlier restore of the same archive leaves the same applied state, but the switch has removed its containers.
     const isDeployed =

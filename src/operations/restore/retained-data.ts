@@ -1,6 +1,7 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 
 import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';
 import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.ts';
@@ -11,6 +12,7 @@ import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { getRetainedDir, getStacksDir } from '../resolve/paths.ts';
+import { hasEnded, isTaskContainer, listVolumeUsers, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
 
 /** How long the data that a restore replaced is kept. */
 export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;
@@ -94,13 +96,18 @@ export async function removeExpiredData(ctx: OperationContext, signal: AbortSign
   const removed: string[] = [];
   const remove = async (retained: RetainedData): Promise<void> => {
     if (mayBeInUse(ctx, retained)) return;
-    const users = containers.filter((container) =>
+    const holder = retained.node === undefined ? null : ctx.forNode(retained.node);
+    const candidates = holder ? await listVolumeUsers(holder, [retained.name]) : containers;
+    const users = candidates.filter((container) =>
       container.mounts.some((mount) => mount.name === retained.name || isWithin(mount.source, retained.name)),
     );
     // Finished job containers are kept only for their logs, so they do not count as users.
-    if (users.some((user) => !user.oneOff || user.state === 'running')) return;
-    for (const user of users) await runtime.remove(user.id, signal);
-    if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
+    const isUser = (user: ObservedContainer): boolean =>
+      holder ? !isTaskContainer(user) || !hasEnded(user) : !user.oneOff || user.state === 'running';
+    if (users.some(isUser)) return;
+    if (!holder) for (const user of users) await runtime.remove(user.id, signal);
+    if (holder) await removeNodeVolume(holder, retained.name, signal);
+    else if (retained.kind === 'volume') await payloads.removeVolume(retained.name, signal);
     else await removeDataFolder(ctx.deps, retained.name, signal);
     state.volume.owners.delete(toVolumeKey(retained.stack, retained.name));
     state.volume.retained.delete(toVolumeKey(retained.stack, retained.name));

@@ -9,6 +9,7 @@ import { unquiesceStack } from '../backup/quiesce.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
 import { getTreeDir } from '../resolve/paths.ts';
+import { getPlannedRuntime } from '../runtime/swarm/data/restore-context.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
@@ -38,10 +39,10 @@ export async function rollBack(journal: RestoreJournal): Promise<void> {
     if (applied && plan.live !== null) {
       await redeployPrevious(journal, applied.revision, signal);
     } else if (plan.live === null) {
-      await journal.ctx.runtimeFor(target).remove({ project: getProjectName(target) }, signal);
+      await journal.ctx.node.runtime(getPlannedRuntime(plan)).remove({ project: getProjectName(target) }, signal);
       await removePlaintext(journal.ctx.deps, target);
       const { payloads } = requireArchiveTools(journal.ctx.deps);
-      for (const name of await listProjectVolumes(journal.ctx, target))
+      for (const name of await listProjectVolumes(journal.ctx, plan))
         if (!before.volumes.includes(name)) await payloads.removeVolume(name, signal);
       await files.materialize({
         directory: getTreeDir(settings.stateDir, target),
@@ -94,6 +95,7 @@ async function redeployPrevious(journal: RestoreJournal, revision: string, signa
 
 /** Finished hook jobs still mount the staged and new volumes and would block their removal. */
 async function removeJobContainers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+  if (journal.plan.volumeNodes) return;
   const names = new Set([
     ...journal.plan.volumes.map((volume) => volume.name),
     ...(journal.record.switch?.created ?? []),

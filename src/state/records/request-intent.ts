@@ -5,7 +5,8 @@ import type { RestorePlan } from './restore-plan.ts';
 
 export interface PurgePlan {
   readonly stack: string;
-  readonly volumes: readonly { readonly name: string; readonly createdAt: string }[];
+  /** `node` is set for a volume of a Swarm stack. */
+  readonly volumes: readonly { readonly name: string; readonly createdAt: string; readonly node?: string }[];
 }
 
 /** The plan is stored before the first change, for crash recovery. It must be plain JSON without secrets. */

@@ -61,6 +61,16 @@ export interface StagedFolder {
   readonly inner?: Readonly<Record<string, string>>;
 }
 
+/** The node that gets a volume of a Swarm stack. */
+export interface VolumeNode {
+  readonly key: string;
+  /** The names that the live volume may have. */
+  readonly names: readonly string[];
+  /** The configured node. */
+  readonly node: string;
+  readonly swarmNodeId: string;
+}
+
 /** The plan is stored and hashed, so its properties must not change. It contains no secrets. */
 export interface RestorePlan {
   readonly archive: string;
@@ -76,6 +86,8 @@ export interface RestorePlan {
   readonly boot: Manifest['boot'];
   readonly restoreJobs: readonly string[];
   readonly volumes: readonly StagedVolume[];
+  /** Present only for a Swarm stack. */
+  readonly volumeNodes?: readonly VolumeNode[];
   readonly folders: readonly StagedFolder[];
   /** The volumes and folders into which the data is staged. */
   readonly generation: Generation;

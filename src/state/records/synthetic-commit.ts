@@ -25,6 +25,7 @@ export interface SyntheticCommit {
   readonly madeAtMs: number;
   readonly files: readonly SyntheticFile[];
   readonly ports?: Variant['ports'];
+  readonly constraints?: Variant['constraints'];
   readonly isolated?: boolean;
   /** Set if the services need not run the images that the archive recorded. */
   readonly images?: 'current';

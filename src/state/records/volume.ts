@@ -14,6 +14,8 @@ export interface RetainedData {
   /** The Docker volume name or the absolute path of the folder. */
   readonly name: string;
   readonly stack: string;
+  /** The node that holds a volume of a Swarm stack. */
+  readonly node?: string;
   readonly restore: string;
   readonly sinceMs: number;
   readonly untilMs: number;

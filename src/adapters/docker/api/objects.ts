@@ -1,4 +1,5 @@
 // Maps Docker Engine API objects to observed state. Fields that the engine omits get empty defaults.
+
 import type { Resources } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type {
@@ -9,6 +10,7 @@ import type {
   ObservedNetwork,
   ObservedVolume,
 } from '../../../core/state/observed.ts';
+import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -154,6 +156,7 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
     project: labels[composeLabel.project] ?? '',
     key: labels[composeLabel.volume] ?? labels[LABELS.retained] ?? '',
     configHash: labels[composeLabel.configHash] ?? '',
+    ...(labels[NAMESPACE_LABEL] ? { namespace: labels[NAMESPACE_LABEL] } : {}),
     ...(LABELS.restore in labels ? { isRestored: true } : {}),
   };
 }

@@ -1,4 +1,5 @@
 // Decides for everything that a stack mounts whether a backup reads it. It stops nothing and reads no data.
+
 import type { MountCoverage } from '../../../core/archive/coverage.ts';
 import { Fault } from '../../../core/fault.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
@@ -9,6 +10,7 @@ import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision
 import { isAtOrBelow, leavesRepository } from '../../overlay/paths.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { openSwarmBackup } from '../../runtime/swarm/data/backup-context.ts';
 import { resolveBackupSettings } from '../backup-settings.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import type { BackupSource, CaptureInput, DataLocation } from './data-location.ts';
@@ -37,7 +39,8 @@ export async function planCapture(
 ): Promise<CapturePlan> {
   const { desired } = subject.resolved;
   const model = await subject.resolved.modelText(signal);
-  const mounts = listLiveMounts(desired, model, await observeProjectContainers(ctx, desired.project));
+  const containers = desired.swarm ? [] : await observeProjectContainers(ctx, desired.project);
+  const mounts = listLiveMounts(desired, model, containers);
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
   const { locations: inVolumes, volumes } = await selectVolumes(input);
@@ -80,7 +83,10 @@ export async function listMountCoverage(
   const applied = ctx.deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot list the mounts of stack ${stack}: it is not deployed`);
   const subject = await loadDeployedSubject(ctx, applied, signal);
-  return (await planCapture(ctx, subject, await resolveBackupSettings(ctx, subject.stack), 'backup', signal)).mounts;
+  const { desired } = subject.resolved;
+  const dataCtx = desired.swarm ? (await openSwarmBackup(ctx, desired, signal)).ctx : ctx;
+  return (await planCapture(dataCtx, subject, await resolveBackupSettings(ctx, subject.stack), 'backup', signal))
+    .mounts;
 }
 
 const toMountCoverage = ({ type, mounts, verdict }: DataLocation): readonly MountCoverage[] =>

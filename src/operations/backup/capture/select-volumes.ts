@@ -1,4 +1,5 @@
 // Decides which named, external and anonymous volumes a backup reads.
+import { Fault } from '../../../core/fault.ts';
 import { isAnonymousKey } from '../../../core/render/private-data.ts';
 import {
   type BackupDataSource,
@@ -38,8 +39,13 @@ export async function selectVolumes(
   const declared = desired.volumes.filter(({ key }) => !isAnonymousKey(key));
   const inspect = async (name: string) => (await deps.payloads?.inspectVolume(name, signal)) ?? null;
   const volumes: MountedVolume[] = [];
-  for (const { key, name, external } of declared)
-    volumes.push({ key, name, external, facts: await inspect(name), isUndeclared: false });
+  for (const { key, name, external } of declared) {
+    // The node of a Swarm volume may be unknown, which must not prevent a backup that leaves the volume out.
+    const facts = await inspect(name).catch((error: unknown) =>
+      desired.swarm && error instanceof Fault && !isWanted(input, key, external, error) ? null : Promise.reject(error),
+    );
+    volumes.push({ key, name, external, facts, isUndeclared: false });
+  }
   const anonymous: DataLocation[] = [];
   for (const name of new Set(mounts.filter(({ kind }) => kind === 'volume').map(({ source }) => source))) {
     if (declared.some((volume) => volume.name === name)) continue;
@@ -56,6 +62,14 @@ export async function selectVolumes(
   return { locations: [...volumes.map((volume) => selectNamed(input, volume)), ...anonymous], volumes };
 }
 
+function isWanted({ settings, optOuts }: CaptureInput, key: string, external: boolean, { code }: Fault): boolean {
+  const location: BackupDataSource = { kind: 'volume', name: key };
+  // No service mounts the volume, so it exists on no node.
+  if (code === 'PAYLOAD_MISSING') return false;
+  if (matchesAnyGlob(optOuts, location)) return false;
+  return external ? settings.externalVolumes?.includes(key) === true : isIncludedInBackup(settings, location);
+}
+
 function selectNamed(input: CaptureInput, { key, name, external, facts, isUndeclared }: MountedVolume): DataLocation {
   const { settings, purpose } = input;
   const location: BackupDataSource = { kind: 'volume', name: key };
@@ -70,6 +84,9 @@ function selectNamed(input: CaptureInput, { key, name, external, facts, isUndecl
   }
   if (external && purpose === 'move')
     return { ...base, verdict: excluded('stays', `volume ${name} is external, and the moved stack keeps using it`) };
+  const isUnlocated = !facts && input.subject.resolved.desired.swarm !== undefined;
+  if (isUnlocated && (mounts.length === 0 || matchesAnyGlob(input.optOuts, location)))
+    return { ...base, verdict: excluded('excluded', `volume ${key} is excluded`) };
   if (purpose === 'safety' && !facts) return { ...base, verdict: excluded('missing', `volume ${name} does not exist`) };
   const identity = { kind: 'volume', name: key, ...(isUndeclared ? { undeclared: true as const } : {}) } as const;
   return { ...base, verdict: CAPTURED, capture: toCapture(input, location, identity, name) };

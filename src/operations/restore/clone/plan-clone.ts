@@ -9,7 +9,7 @@ import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
-import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
@@ -83,6 +83,12 @@ export async function planClone(
   const owner = await findNameConflict(ctx, target);
   if (owner !== null) return wait(`the name ${target} is already used by ${owner}`);
   const applied = store.applied(stack);
+  const source =
+    applied ?? (archive === null ? null : (await readArchive(requireArchiveTools(deps).archives, archive)).manifest);
+  if (source?.runtime === 'swarm')
+    return wait(
+      `cannot ${operation} ${stack}: it is a Swarm stack; back it up and request a restore with --target ${target} instead`,
+    );
   if (!applied && (archive === null || operation === 'move'))
     return wait(
       `stack ${stack} is not deployed${archive === null ? ', and the request names no archive' : ''}${describeNamesakes(ctx, stack)}`,

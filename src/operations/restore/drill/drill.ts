@@ -21,6 +21,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
+import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { TransferListeners } from '../../transfer-meter.ts';
 import { withLeases } from '../../with-leases.ts';
@@ -342,11 +343,17 @@ async function cleanUpDrills(ctx: OperationContext, signal: AbortSignal): Promis
     // Remove consumers before providers. Remove all containers before any volume, because a first boot mounts the
     // volumes of another project.
     const names = [...record.names].reverse();
+    // The records of the restores outlast the stacks' own state, which an interrupted cleanup may have cleared.
+    const plans = [...state.request.restores.entries(`${DRILL_RESTORE_PREFIX}${record.id}-`).values()].map(
+      ({ plan }) => plan,
+    );
+    const onSwarm = plans.flatMap(({ target, volumeNodes }) => (volumeNodes ? [target, toFirstBootName(target)] : []));
     for (const name of names) {
-      const runtime = ctx.runtimeFor(name);
+      const runtime = onSwarm.includes(name) ? ctx.node.runtime('swarm') : ctx.runtimeFor(name);
       state.clearStack(name, 'reset');
       await runtime.remove({ project: getProjectName(name) }, signal);
     }
+    for (const name of onSwarm) await removeScratchVolumes(ctx, getProjectName(name), signal);
     for (const name of names) await removeScratchStack(ctx, name, signal);
     deleteRestoreRecords(state, record);
     state.archive.activeDrills.delete(record.id);

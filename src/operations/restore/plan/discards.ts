@@ -71,7 +71,7 @@ export function listDataReplacedByArchive(
 /** Throws PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow. */
 export async function listReplacedByPlan(
   deps: Dependencies,
-  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders'>,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders' | 'volumeNodes'>,
 ): Promise<readonly ReplacedData[]> {
   const applied = deps.store.applied(plan.target);
   if (!applied) return [];
@@ -83,7 +83,10 @@ export async function listReplacedByPlan(
     else folders.push(folder.path);
   }
   const volumes = plan.volumes.filter(({ live }) => live === undefined).map(({ key }) => key);
-  return [...listReplacedData(deps, applied, { volumes, folders }), ...shared];
+  return [...listReplacedData(deps, applied, { volumes, folders }), ...shared].map((replaced) => {
+    const { node } = plan.volumeNodes?.find(({ names }) => names.includes(replaced.name)) ?? {};
+    return node === undefined ? replaced : { ...replaced, node };
+  });
 }
 
 export async function measureDiscards(
@@ -93,12 +96,13 @@ export async function measureDiscards(
   sinceMs: number | null,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
-  const { payloads } = ctx.forStack(stack).deps;
   const discards: Discard[] = [];
-  for (const { kind, name } of replaced) {
+  for (const data of replaced) {
+    const { kind, name, node } = data;
+    const { payloads } = (node === undefined ? ctx.forStack(stack) : ctx.forNode(node)).deps;
     // A volume that cannot be measured is still listed, without a size.
     const size = kind === 'volume' ? await payloads?.volumeSizeBytes(name, signal).catch(() => null) : null;
-    discards.push({ kind, name, stack, sizeBytesAtMost: size ?? null, sinceMs });
+    discards.push({ ...data, stack, sizeBytesAtMost: size ?? null, sinceMs });
   }
   return discards;
 }

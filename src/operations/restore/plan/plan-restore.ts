@@ -5,6 +5,7 @@ import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
+import { DEFAULT_RUNTIME } from '../../../core/state/placement.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import { mergeGenerations, rediscoverGeneration } from '../../../state/data-generations.ts';
@@ -17,6 +18,8 @@ import { OperationContext } from '../../context.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
+import { assertRestoredPins, openRestoreContext } from '../../runtime/swarm/data/restore-context.ts';
+import { planRestorePlacement } from '../../runtime/swarm/data/restore-placement.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
@@ -50,15 +53,22 @@ export async function planRestore(
   stopped: readonly Applied[] = [],
 ): Promise<RestorePlanResult> {
   const target = request.target ?? request.stack;
-  const ctx = parent.forStack(target);
-  const { deps } = ctx;
-  const { archives } = requireArchiveTools(deps);
-  const { store, state } = deps;
+  const nodeCtx = parent.forStack(target);
+  const { archives } = requireArchiveTools(nodeCtx.deps);
+  const { store, state } = nodeCtx.deps;
   const { id, manifest, derived } = await readArchive(archives, request.archive);
   if (manifest.stack !== request.stack)
     throw new Fault('USAGE', `archive ${id.slice(0, 12)} belongs to stack ${manifest.stack}, not ${request.stack}`);
-  if (manifest.runtime !== 'compose')
-    throw new Fault('USAGE', `this version cannot restore an archive of a ${manifest.runtime} stack`);
+  const { runtime = DEFAULT_RUNTIME } = store.applied(target) ?? manifest;
+  if (runtime !== manifest.runtime)
+    throw new Fault(
+      'USAGE',
+      `cannot restore an archive of a ${manifest.runtime} stack into ${target}, which has \`runtime: ${runtime}\`: restore it under another name with --target`,
+    );
+  const placement = runtime === 'swarm' ? await planRestorePlacement(nodeCtx, manifest, target, signal) : null;
+  const placed = { target, ...(placement && { volumeNodes: placement.volumeNodes }) };
+  const ctx = openRestoreContext(nodeCtx, placed);
+  const { deps } = ctx;
   const safety = store.applied(target) !== null && request.safety !== 'none';
   // Run the cheap checks before reading the whole archive, because a blocked request is planned repeatedly. Check the
   // vault only if it is needed: the stack being restored may be the vault server itself.
@@ -87,7 +97,7 @@ export async function planRestore(
 
   const live = await readCurrentFleet(ctx);
   const {
-    synthetic,
+    synthetic: unpinned,
     integrate,
     lines: commitNotes,
   } = await buildSyntheticStack({
@@ -102,7 +112,9 @@ export async function planRestore(
     archives: archives.store,
     signal,
   });
-  const lines = [...commitNotes, ...spaceWarnings];
+  const { constraints = {} } = placement ?? {};
+  const synthetic = Object.keys(constraints).length > 0 ? { ...unpinned, constraints } : unpinned;
+  const lines = [...(placement?.lines ?? []), ...commitNotes, ...spaceWarnings];
   const waiting = Object.values(integrate).find(
     (provider) => !plannedProviders.has(provider) && store.applied(provider) === null,
   );
@@ -170,13 +182,14 @@ export async function planRestore(
     !applied &&
     !evaluated.attempt &&
     request.safety !== 'none' &&
-    listProjectContainers(evaluated.index, getProjectName(target)).length > 0
+    (placement?.hasServices || listProjectContainers(evaluated.index, getProjectName(target)).length > 0)
   )
     return {
       kind: 'wait',
       why: `cannot take a safety archive of ${target}: it has containers but no stored state; withdraw this request so that it does not run later, and create a new one with --safety none (the current volumes are kept)`,
     };
   const { desired, unminted } = evaluated.resolved;
+  await assertRestoredPins(ctx, placed, desired, signal);
   if (unminted.length > 0) await vault?.check();
   rejectAmbiguousPorts(request.ports, (service, port) => {
     const { ports = [] } = desired.services.find(({ name }) => name === service) ?? {};
@@ -193,7 +206,7 @@ export async function planRestore(
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,
-    target,
+    ...placed,
     commit,
     made: synthetic,
     live: applied?.desired.digest ?? null,
@@ -204,7 +217,7 @@ export async function planRestore(
     volumes,
     folders,
     generation: toGeneration({ volumes, folders }),
-    replaced: await listReplacedByPlan(deps, { target, made: synthetic, folders, volumes: staged.volumes }),
+    replaced: await listReplacedByPlan(deps, { ...placed, made: synthetic, folders, volumes: staged.volumes }),
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),

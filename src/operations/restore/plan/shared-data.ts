@@ -6,12 +6,17 @@ import type { PrivateData } from '../../../core/render/private-data.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { ContainerState } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
+import { listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
 import { getStacksDir } from '../../resolve/paths.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { isSwarmStack } from '../../runtime/swarm/data/cluster-volumes.ts';
 
 const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
+
+const describeConflict = (shared: string, user: string, live: string): string =>
+  `${shared} is not archived, so a second instance would write to it while ${user} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
 
 /**
  * A second instance mounts the original of each external volume and host path that is not `archived`. Returns a reason to
@@ -35,10 +40,19 @@ export async function findSharedDataConflict(
   });
   writable.push(...devices);
   if (writable.length === 0) return null;
+  if (isSwarmStack(ctx, live)) {
+    const swarm = await ctx.deps.swarm.observe(signal);
+    for (const service of listStackServices(swarm, getProjectName(live))) {
+      const { Name, TaskTemplate } = service.Spec;
+      const shared = writable.find((source) =>
+        TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source === source),
+      );
+      if (shared !== undefined && listLiveTasks(swarm, service).length > 0) return describeConflict(shared, Name, live);
+    }
+  }
   for (const { name, state, mounts } of await observeProjectContainers(ctx, getProjectName(live))) {
     const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
-    if (shared !== undefined && isActive(state))
-      return `${shared} is not archived, so a second instance would write to it while ${name} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
+    if (shared !== undefined && isActive(state)) return describeConflict(shared, name, live);
   }
   return null;
 }

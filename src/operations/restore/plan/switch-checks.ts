@@ -3,10 +3,11 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
-import { describeLocation } from '../../../ports/data-mover.ts';
+import { describeLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
+import { findForeignUser } from '../../runtime/swarm/data/restore-context.ts';
 import { findDataReach, findUnstoppableUser, isActive, listDataUsers } from '../switch/data-users.ts';
 import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts';
 import { isStoredOutsideDocker } from './discards.ts';
@@ -26,8 +27,10 @@ export async function checkSwitch(
   const planned = await listSwitchTargets(ctx, plan, manifest, signal);
   rejectRelocatedDevices(plan, manifest, planned);
   const locations = planned.targets.map(({ live }) => live);
-  const users = await listDataUsers(ctx, await findDataReach(ctx, locations, signal));
-  const why = findUnstoppableUser(users) ?? (await findStrandedUser(ctx, plan, planned));
+  const users = plan.volumeNodes ? [] : await listDataUsers(ctx, await findDataReach(ctx, locations, signal));
+  const why = plan.volumeNodes
+    ? await findForeignUser(ctx, plan, locations.map(getLocationName), signal)
+    : (findUnstoppableUser(users) ?? (await findStrandedUser(ctx, plan, planned)));
   if (why !== null) return { kind: 'wait', why };
   const lines = [
     ...planned.lines,

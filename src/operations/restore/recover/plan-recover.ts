@@ -86,7 +86,9 @@ export async function planRecover(
     target: getRecoverTarget(request, stack),
     safety: request.safety !== 'none',
   }));
-  for (const [node, onNode] of Map.groupBy(restores, ({ target }) => getNodeName(target)))
+  // The volumes of a Swarm stack go to other nodes, which its own plan checks.
+  const onOwnNode = restores.filter(({ manifest }) => manifest.runtime !== 'swarm');
+  for (const [node, onNode] of Map.groupBy(onOwnNode, ({ target }) => getNodeName(target)))
     await checkRestoreSpace(ctx.forNode(node), onNode, signal);
 
   const source = new ArchiveSource(deps, archives.store);

@@ -11,6 +11,7 @@ import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../stat
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { getTreeDir } from '../../resolve/paths.ts';
+import { findActiveUser, stopVolumeUsers } from '../../runtime/swarm/data/restore-context.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { isStoredOutsideDocker } from '../plan/discards.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
@@ -149,10 +150,14 @@ async function runMoves(journal: RestoreJournal, list: 'moves' | 'undo', signal:
 
 /** A container that someone started by hand may have written to partial data, so the restore must roll back. */
 async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
-  const started = (await listUsers(journal, signal)).find((user) => isActive(user) && !isHelper(user));
-  if (started)
-    throw new Fault('RESTORE_FAILED', `container ${started.name} was started while its data was being replaced`);
+  const { ctx, plan } = journal;
+  const container = (await listUsers(journal, signal)).find((user) => isActive(user) && !isHelper(user));
+  const started = container ? `container ${container.name}` : await findActiveUser(ctx, plan, listLiveNames(journal));
+  if (started) throw new Fault('RESTORE_FAILED', `${started} was started while its data was being replaced`);
 }
+
+const listLiveNames = (journal: RestoreJournal): readonly string[] =>
+  getSwitch(journal).targets.map(({ live }) => getLocationName(live));
 
 const findReach = (journal: RestoreJournal, signal: AbortSignal) =>
   findDataReach(
@@ -161,12 +166,18 @@ const findReach = (journal: RestoreJournal, signal: AbortSignal) =>
     signal,
   );
 
+/** The containers of a Swarm stack's own node say nothing about its volumes. */
 const listUsers = async (journal: RestoreJournal, signal: AbortSignal): Promise<readonly ObservedContainer[]> =>
-  listDataUsers(journal.ctx, await findReach(journal, signal));
+  journal.plan.volumeNodes ? [] : listDataUsers(journal.ctx, await findReach(journal, signal));
 
 /** Locks the other stacks out, then records and stops every user. After a crash it finds those that were started. */
 async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan, record } = journal;
+  const locations = listLiveNames(journal);
+  if (plan.volumeNodes) {
+    await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents: [], locations }, signal);
+    return stopVolumeUsers(ctx, plan, locations, signal);
+  }
   const reach = await findReach(journal, signal);
   const projects = new Set((await listDataUsers(ctx, reach)).map(({ project }) => project));
   for (const { project } of getSwitch(journal).users) projects.add(project);
@@ -175,7 +186,6 @@ async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Prom
     .filter(({ stack }) => stack !== plan.target && getNodeName(stack) === ctx.node.name)
     .filter(({ project, desired }) => projects.has(project) || declaresData(reach, desired))
     .map(({ stack }) => stack);
-  const locations = getSwitch(journal).targets.map(({ live }) => getLocationName(live));
   await putSwitchLock(ctx.deps, { restore: record.id, stack: plan.target, dependents, locations }, signal);
   for (let round = 1; ; round++) {
     const users = await listDataUsers(ctx, reach);

@@ -1,0 +1,113 @@
+// Gives the backup of a Swarm stack access to its volumes, on whichever nodes they are.
+import type { Manifest } from '../../../../core/archive/manifest.ts';
+import { Fault } from '../../../../core/fault.ts';
+import type { Desired } from '../../../../core/state/desired.ts';
+import { getHostname, listConstraints } from '../../../../core/swarm/constraints.ts';
+import {
+  classifyVolume,
+  formatNodes,
+  listVolumeMounts,
+  mountsVolume,
+} from '../../../../core/swarm/volume-placement.ts';
+import type { PayloadSource, Payloads } from '../../../../ports/payloads.ts';
+import type { OperationContext } from '../../../context.ts';
+import { inspectCopies, type LocatedVolumes, locateVolumes, type VolumeLocation } from '../locate-volumes.ts';
+import { createHostPathFault, routePayloads } from './routed-payloads.ts';
+
+export interface SwarmBackup {
+  /** Its payloads throw the reason why a volume cannot be reached, when that volume is first used. */
+  readonly ctx: OperationContext;
+  /** Call it before anything is stopped. A safety archive may hold an empty volume, which its restore is to fill. */
+  checkSources(sources: readonly PayloadSource[], isSafety: boolean, note: (line: string) => void): Promise<void>;
+  /** Call it after the read. Throws if Swarm has moved a task meanwhile. */
+  assertUnmoved(sources: readonly PayloadSource[]): Promise<void>;
+  describe(commit: string): NonNullable<Manifest['swarm']>;
+}
+
+function requireLocation({ volumes }: LocatedVolumes, name: string): VolumeLocation & { holder: OperationContext } {
+  const location = volumes.get(name) ?? new Fault('PAYLOAD_MISSING', `no service mounts volume ${name}`);
+  if (location instanceof Fault) throw location;
+  if (location.holder instanceof Fault) throw location.holder;
+  return { ...location, holder: location.holder };
+}
+
+const listNames = (sources: readonly PayloadSource[]): readonly string[] =>
+  sources.map((source) => {
+    if (source.kind !== 'volume') throw createHostPathFault(source.path);
+    return source.name;
+  });
+
+export async function openSwarmBackup(
+  ctx: OperationContext,
+  desired: Desired,
+  signal: AbortSignal,
+): Promise<SwarmBackup> {
+  const located = await locateVolumes(ctx, desired, signal);
+  const services = desired.swarm?.services ?? [];
+  const routed = routePayloads((name) => requireLocation(located, name).holder, [...located.engines.contexts.values()]);
+  const mounts = services.flatMap(({ spec }) => listVolumeMounts(spec.TaskTemplate));
+  const inspectVolume: Payloads['inspectVolume'] = async (name, signal) =>
+    // Such a volume holds no data, so its node does not matter.
+    mounts.some((mount) => mount.Source === name && classifyVolume(mount) === 'tmpfs')
+      ? { name, driver: 'local', driverOpts: { type: 'tmpfs' }, labels: {}, mountpoint: '', createdAt: '' }
+      : routed.inspectVolume(name, signal);
+  return {
+    ctx: ctx.withPayloads({ ...routed, inspectVolume }),
+    async checkSources(sources, isSafety, note) {
+      for (const name of listNames(sources)) {
+        const { swarmNode, isShared } = requireLocation(located, name);
+        const hostname = getHostname(swarmNode);
+        const copies = await inspectCopies(located.engines, name, signal);
+        if (copies.get(swarmNode.ID) === 'missing')
+          throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist on Swarm node ${hostname}`);
+        note(`volume ${name} is on Swarm node ${hostname}`);
+        const others = located.swarm.nodes.filter((node) => node !== swarmNode && copies.get(node.ID) === 'filled');
+        if (isShared || others.length === 0) continue;
+        const found = `volume ${name} also holds data on ${formatNodes(others)}`;
+        if (isSafety || copies.get(swarmNode.ID) !== 'empty') note(`warning: ${found}, which is not backed up`);
+        else
+          throw new Fault('VOLUME_AMBIGUOUS', `${found}, and is empty on ${hostname}, where its service runs`, {
+            data: { volume: name, cause: 'left-behind' },
+          });
+      }
+    },
+    async assertUnmoved(sources) {
+      const movable = listNames(sources).filter((name) => {
+        const { isPinned, isShared } = requireLocation(located, name);
+        return !isPinned && !isShared;
+      });
+      if (movable.length === 0) return;
+      const { tasks } = await ctx.deps.swarm.observe(signal);
+      const known = new Set(located.swarm.tasks.map(({ ID }) => ID));
+      for (const name of movable) {
+        const { ID } = requireLocation(located, name).swarmNode;
+        const users = new Set(
+          located.swarm.tasks.flatMap((task) => (mountsVolume(task.Spec, name) ? task.ServiceID : [])),
+        );
+        if (tasks.some((task) => users.has(task.ServiceID) && !known.has(task.ID) && (task.NodeID || ID) !== ID))
+          throw new Fault(
+            'VOLUME_AMBIGUOUS',
+            `a task that uses volume ${name} moved to another node during the backup`,
+            {
+              data: { volume: name, cause: 'left-behind' },
+            },
+          );
+      }
+    },
+    describe(commit) {
+      const overridden = ctx.deps.source.variant?.(commit)?.constraints ?? {};
+      const nodes = desired.volumes.flatMap(({ key, name }) => {
+        const location = located.volumes.get(name);
+        return location && !(location instanceof Fault) ? [[key, getHostname(location.swarmNode)] as const] : [];
+      });
+      return {
+        nodes: Object.fromEntries(nodes),
+        services: services.map(({ key, spec }) => ({
+          name: key,
+          volumes: desired.volumes.filter(({ name }) => mountsVolume(spec.TaskTemplate, name)).map(({ key }) => key),
+          constraints: Object.hasOwn(overridden, key) ? null : [...listConstraints(spec)],
+        })),
+      };
+    },
+  };
+}

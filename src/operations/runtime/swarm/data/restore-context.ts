@@ -1,0 +1,127 @@
+// Connects the restore of a Swarm stack with the nodes in its plan, and keeps every task off the data during the switch.
+
+import { Fault } from '../../../../core/fault.ts';
+import type { Desired } from '../../../../core/state/desired.ts';
+import type { RuntimeKind } from '../../../../core/state/placement.ts';
+import { getProjectName } from '../../../../core/state/stack-id.ts';
+import { findPinnedNode } from '../../../../core/swarm/constraints.ts';
+import type { ObservedSwarm, ServiceSpec } from '../../../../core/swarm/objects.ts';
+import { listStackServices } from '../../../../core/swarm/stack-objects.ts';
+import { toStoppedSpec } from '../../../../core/swarm/stopped.ts';
+import { listDeclaredConstraints, mountsVolume } from '../../../../core/swarm/volume-placement.ts';
+import type { RestorePlan, VolumeNode } from '../../../../state/records/restore-plan.ts';
+import type { OperationContext } from '../../../context.ts';
+import { hasEnded, isHelperContainer, listVolumeUsers, SERVICE_ID_LABEL } from './cluster-volumes.ts';
+import { routePayloads } from './routed-payloads.ts';
+import { stopServices } from './stop-services.ts';
+
+type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
+
+export const getPlannedRuntime = ({ volumeNodes }: Placed): RuntimeKind => (volumeNodes ? 'swarm' : 'compose');
+
+/** The staged and the retained copies of a volume are on its node too. */
+export function findVolumeNode({ target, volumeNodes = [] }: Placed, name: string): VolumeNode | undefined {
+  const isCopy = (key: string): boolean => {
+    const prefix = `${getProjectName(target)}_${key}`;
+    return name.startsWith(prefix) && /^(_before)?_g\d+$/.test(name.slice(prefix.length));
+  };
+  return volumeNodes.find(({ names }) => names.includes(name)) ?? volumeNodes.find(({ key }) => isCopy(key));
+}
+
+/** Returns the context of the target's node. For a Swarm stack, its payloads act on the planned nodes. */
+export function openRestoreContext(parent: OperationContext, plan: Placed): OperationContext {
+  const ctx = parent.forStack(plan.target);
+  if (!plan.volumeNodes) return ctx;
+  const findHolder = (name: string): OperationContext => {
+    const found = findVolumeNode(plan, name);
+    if (!found) throw new Fault('PLAN_STALE', `the plan names no node for volume ${name}`, { data: { volume: name } });
+    return ctx.unrouted.forNode(found.node);
+  };
+  const holders = plan.volumeNodes.map(({ node }) => ctx.unrouted.forNode(node));
+  return ctx.withPayloads(routePayloads(findHolder, holders));
+}
+
+/** Throws if a node of the plan does not answer, or is no longer the member of the cluster that was approved. */
+export async function assertPlannedNodes(ctx: OperationContext, plan: Placed, signal: AbortSignal): Promise<void> {
+  for (const { key, node, swarmNodeId } of plan.volumeNodes ?? [])
+    if ((await ctx.forNode(node).deps.swarm.readNodeId(signal)) !== swarmNodeId)
+      throw new Fault('PLAN_STALE', `node ${node} is no longer the Swarm node that volume ${key} was planned for`, {
+        data: { node },
+      });
+}
+
+function assertPinned(swarm: ObservedSwarm, spec: ServiceSpec, { key, node, swarmNodeId }: VolumeNode): void {
+  if (findPinnedNode(swarm.nodes, listDeclaredConstraints(spec))?.ID === swarmNodeId) return;
+  const message = `cannot restore volume ${key}: service ${spec.Name} would not be pinned to node ${node}, which gets the data`;
+  throw new Fault('VOLUME_AMBIGUOUS', message, { data: { volume: key, cause: 'not-pinned' } });
+}
+
+/** Variables and node labels can change what the archived constraints select, so the rendered services are checked. */
+export async function assertRestoredPins(
+  ctx: OperationContext,
+  { volumeNodes }: Placed,
+  desired: Desired,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!volumeNodes) return;
+  const swarm = await ctx.deps.swarm.observe(signal);
+  for (const placed of volumeNodes) {
+    const name = desired.volumes.find(({ key }) => key === placed.key)?.name ?? '';
+    for (const { spec } of desired.swarm?.services ?? [])
+      if (mountsVolume(spec.TaskTemplate, name)) assertPinned(swarm, spec, placed);
+  }
+}
+
+const listOwnUsers = (swarm: ObservedSwarm, { target }: Placed, names: readonly string[]) =>
+  listStackServices(swarm, getProjectName(target)).filter(({ Spec }) =>
+    names.some((name) => mountsVolume(Spec.TaskTemplate, name)),
+  );
+
+/** Names a running container that mounts one of the volumes on its node. `ignored` holds service IDs. */
+export async function findActiveUser(
+  ctx: OperationContext,
+  plan: Placed,
+  names: readonly string[],
+  ignored: readonly string[] = [],
+): Promise<string | null> {
+  for (const [node, onNode] of Map.groupBy(names, (name) => findVolumeNode(plan, name)?.node)) {
+    if (node === undefined) continue;
+    const user = (await listVolumeUsers(ctx.forNode(node), onNode)).find(
+      (user) =>
+        !hasEnded(user) &&
+        user.state !== 'created' &&
+        !isHelperContainer(user) &&
+        !ignored.includes(user.labels[SERVICE_ID_LABEL] ?? ''),
+    );
+    if (user) return `container ${user.name} on node ${node}`;
+  }
+  return null;
+}
+
+/** Returns a reason to wait if anything but the stack's own services uses the volumes. */
+export async function findForeignUser(
+  ctx: OperationContext,
+  plan: Placed,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<string | null> {
+  const own = listOwnUsers(await ctx.deps.swarm.observe(signal), plan, names).map(({ ID }) => ID);
+  const user = await findActiveUser(ctx, plan, names, own);
+  return user && `${user} also uses the data: stop it or its service first`;
+}
+
+/**
+ * The stops are not recorded as quiesced, because recovery would start the services on partial data. The deploy of the
+ * restore or of its rollback starts them.
+ */
+export async function stopVolumeUsers(
+  ctx: OperationContext,
+  plan: Placed,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const ids = listOwnUsers(await ctx.deps.swarm.observe(signal), plan, names).map(({ ID }) => ID);
+  await stopServices(ctx, ids, toStoppedSpec, signal);
+  const user = await findActiveUser(ctx, plan, names);
+  if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
+}

@@ -1,0 +1,64 @@
+// Sends each call about a volume to the node that holds it, so that backups and restores need not know about the cluster.
+import { Fault } from '../../../../core/fault.ts';
+import { NAMESPACE_LABEL } from '../../../../core/swarm/objects.ts';
+import type { DataLocation } from '../../../../ports/data-mover.ts';
+import type { NewVolume, Payloads } from '../../../../ports/payloads.ts';
+import { requireArchiveTools } from '../../../archive/read-archive.ts';
+import type { OperationContext } from '../../../context.ts';
+import { removeNodeVolume } from './cluster-volumes.ts';
+
+/** Throws if the volume has no known node. No call falls back to the manager, whose volume of that name is another one. */
+export type FindHolder = (volume: string) => OperationContext;
+
+export const createHostPathFault = (path: string): Fault =>
+  new Fault(
+    'PAYLOAD_NO_WAY',
+    `cannot archive or restore ${path}: only the named volumes of a Swarm stack are supported`,
+    {
+      data: { path, cure: 'keep the data in a named volume, or add the path to `backup.volumes.exclude`' },
+    },
+  );
+
+/** Labels a volume as Swarm would. With Compose's labels, a Compose project of that name would take it for its own. */
+function toSwarmVolume(volume: NewVolume): NewVolume {
+  const project = volume.labels?.['com.docker.compose.project'];
+  const others = Object.entries(volume.labels ?? {}).filter(([name]) => !name.startsWith('com.docker.compose.'));
+  return { ...volume, labels: { ...Object.fromEntries(others), ...(project ? { [NAMESPACE_LABEL]: project } : {}) } };
+}
+
+/** `holders` are all the nodes that `findHolder` can return. */
+export function routePayloads(findHolder: FindHolder, holders: readonly OperationContext[]): Payloads {
+  const getPayloads = ({ deps }: OperationContext): Payloads => requireArchiveTools(deps).payloads;
+  const forVolume = (name: string): Payloads => getPayloads(findHolder(name));
+  function forLocation(location: DataLocation, other: DataLocation = location): Payloads {
+    if (location.kind !== 'volume') throw createHostPathFault(location.path);
+    if (other.kind !== 'volume') throw createHostPathFault(other.path);
+    if (findHolder(location.name) !== findHolder(other.name))
+      throw new Error(`volumes ${location.name} and ${other.name} are on different nodes`);
+    return forVolume(location.name);
+  }
+  const nodes = [...new Set(holders)].map(getPayloads);
+  return {
+    read: (source, options) => forLocation(source).read(source, options),
+    stage: async (source, options) => (await forLocation(source).stage?.(source, options)) ?? null,
+    measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
+    write: async (open, target, options) =>
+      forLocation(target).write(open, target.kind === 'volume' ? toSwarmVolume(target) : target, options),
+    createVolume: async (volume, signal) => forVolume(volume.name).createVolume(toSwarmVolume(volume), signal),
+    removeVolume: async (name, signal) => removeNodeVolume(findHolder(name), name, signal),
+    inspectVolume: async (name, signal) => forVolume(name).inspectVolume(name, signal),
+    volumeSizeBytes: async (name, signal) => forVolume(name).volumeSizeBytes(name, signal),
+    findMoveMethod: async (location, ...rest) => forLocation(location).findMoveMethod(location, ...rest),
+    findContents: async (location, signal) => forLocation(location).findContents(location, signal),
+    clearData: async (location, signal) => forLocation(location).clearData(location, signal),
+    removePath: async (location, signal) => forLocation(location).removePath(location, signal),
+    renameData: async (from, to, signal) => forLocation(from, to).renameData(from, to, signal),
+    hasSameData: async (first, second, signal) => forLocation(first, second).hasSameData(first, second, signal),
+    copyData: async (from, to, ...rest) => forLocation(from, to).copyData(from, to, ...rest),
+    findDisk: async (location, signal) =>
+      location === 'volumes' && nodes.length === 1 ? nodes[0]!.findDisk(location, signal) : null,
+    removeStaleHelpers: async (hasEnded, signal) =>
+      (await Promise.all(nodes.map((payloads) => payloads.removeStaleHelpers(hasEnded, signal)))).flat(),
+    close() {},
+  };
+}
