@@ -1,0 +1,263 @@
+// Tests backups, restores, drills and purges of Swarm stacks on the simulator: placement, refusals and crashes.
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { listConstraints } from '../../../src/core/swarm/constraints.ts';
+import { readArchive } from '../../../src/operations/archive/read-archive.ts';
+import { unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
+import { computeOperationDigest, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import { drill } from '../../../src/operations/restore/drill/drill.ts';
+import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { CrashingProcess, faultOf, never } from '../../sim/restore-world.ts';
+import { CONFIGURED, declareShop, pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
+
+const ON_A_WORKER = '{ placement: { constraints: ["node.role==worker"] } }';
+const worlds: SwarmDataWorld[] = [];
+afterEach(() => {
+  for (const world of worlds.splice(0)) world.dispose();
+});
+
+function createWorld(...configured: ConstructorParameters<typeof SwarmDataWorld>): SwarmDataWorld {
+  const world = new SwarmDataWorld(...configured);
+  worlds.push(world);
+  return world;
+}
+
+/** The data of `db` is on w1, and the manager has an empty volume of the same name. */
+async function deployShop(services: Record<string, string> = { db: pinTo('w1') }, settings = '') {
+  const world = createWorld();
+  await world.deploy(declareShop(services, settings));
+  world.fill('w1', 'shop_db', 'old');
+  world.fill('sim', 'shop_db', '');
+  return world;
+}
+
+async function readPayloads(world: SwarmDataWorld, archive: string): Promise<Record<string, string>> {
+  const { manifest } = await readArchive(world.ctx.deps.archives!, archive);
+  const texts: Record<string, string> = {};
+  for (const { name, blob } of manifest.payloads)
+    texts[name] = Buffer.concat(await Array.fromAsync(world.archives.readBlob(blob.digest, never))).toString();
+  return texts;
+}
+
+async function expectRefusal(world: SwarmDataWorld, code: string, data = {}): Promise<void> {
+  world.restart();
+  expect(await faultOf(world.backUp())).toMatchObject({ code, data });
+  expect(world.process.callLog.filter((call) => !call.startsWith('store.'))).toEqual([]);
+}
+
+describe('a backup', () => {
+  it('reads each volume on its own node, and brings back replicated and global services', async () => {
+    const global = '{ mode: global, placement: { constraints: ["node.hostname==w2"] } }';
+    const world = await deployShop({ db: pinTo('w1'), files: global });
+    world.fill('w2', 'shop_files', 'pictures');
+    const specs = structuredClone(world.swarm.services.map(({ Spec }) => Spec));
+    const tasks = world.swarm.tasks.map(({ ID }) => ID);
+
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old', files: 'pictures' });
+    expect(world.swarm.services.map(({ Spec }) => Spec)).toEqual(specs);
+    expect([world.listHosts('shop_db'), world.listHosts('shop_files')]).toEqual([['w1'], ['w2']]);
+    expect(world.swarm.tasks.filter(({ ID }) => tasks.includes(ID))).toEqual([]);
+  });
+
+  it.each([1, 2, 3, 4])('returns a service without a pin to its node, with a crash at update %i', async (update) => {
+    const world = await deployShop({ db: ON_A_WORKER });
+    // The scheduler now prefers w2.
+    world.swarm.nodes.reverse();
+    const process = new CrashingProcess();
+    process.onMutation = (call) => {
+      if (process.callLog.filter((name) => name === 'swarm.updateService').length === update) process.crashBefore = call;
+    };
+    world.restart(process);
+    await world.backUp().catch(() => {});
+    expect(process.hasCrashed).toBe(update < 4);
+    world.restart();
+    await world.sim.run(unquiesceStack(world.ctx, 'shop', never));
+    await world.sim.clock.advance(20_000);
+
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(['node.role==worker']);
+  });
+
+  it('is refused if the node is not configured', async () => {
+    const world = createWorld(['w2']);
+    await world.deploy(declareShop({ db: pinTo('w1') }));
+    world.fill('sim', 'shop_db', '');
+    await expectRefusal(world, 'SWARM_NODE_UNKNOWN', { swarmNode: 'w1' });
+  });
+
+  it('is refused if the node does not answer, but not because of another node', async () => {
+    const world = await deployShop();
+    const cut = (hostname: 'w1' | 'w2') =>
+      world.node(CONFIGURED[hostname]).world.failNext('swarm.readNodeId', new Fault('ENGINE_UNREACHABLE', 'down'));
+    cut('w1');
+    await expectRefusal(world, 'ENGINE_UNREACHABLE', { swarmNode: 'w1' });
+    cut('w2');
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
+  });
+
+  it.each([
+    ['several-nodes', '{ replicas: 3 }'],
+    ['global', '{ mode: global }'],
+    ['not-running', '{ replicas: 0 }'],
+  ])('is refused for the cause %s', async (cause, deploy) => {
+    await expectRefusal(await deployShop({ db: deploy }), 'VOLUME_AMBIGUOUS', { cause });
+  });
+
+  it('is refused after a task was rescheduled, even if it has filled its new volume', async () => {
+    const world = await deployShop({ db: ON_A_WORKER });
+    world.swarm.setNodeState('w1', 'down');
+    await world.sim.clock.advance(10_000);
+    world.fill('w2', 'shop_db', 'a new database');
+    expect(world.listHosts('shop_db')).toEqual(['w2']);
+    await expectRefusal(world, 'VOLUME_AMBIGUOUS', { cause: 'left-behind' });
+  });
+
+  it('is refused if the pinned node has no data', async () => {
+    const world = await deployShop({ db: pinTo('w2') });
+    await expectRefusal(world, 'PAYLOAD_MISSING');
+    world.fill('w2', 'shop_db', '');
+    await expectRefusal(world, 'VOLUME_AMBIGUOUS', { cause: 'left-behind' });
+  });
+
+  it('ignores the placement of an excluded volume', async () => {
+    const settings = 'backup: { volumes: { exclude: [cache] } }\n';
+    const world = await deployShop({ db: pinTo('w1'), cache: '{ mode: global }' }, settings);
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
+  });
+});
+
+describe('a restore', () => {
+  async function archiveShop(services?: Record<string, string>) {
+    const world = await deployShop(services);
+    const archive = await world.backUp();
+    world.fill('w1', 'shop_db', 'new');
+    return { world, archive, request: { kind: 'Restore', stack: 'shop', archive } };
+  }
+
+  it('switches the data on its node while no task runs, and later removes the previous data there', async () => {
+    const { world, request } = await archiveShop();
+    const discards = await listRequestDiscards(world.ctx, request as never, never);
+    expect(discards).toMatchObject([{ name: 'shop_db', node: CONFIGURED.w1 }]);
+    const tasksAtMoves: number[] = [];
+    world.process.onMutation = (call) => {
+      if (call === 'payloads.renameData') tasksAtMoves.push(world.swarm.liveTasks('shop_db').length);
+    };
+    await world.execute(request);
+
+    expect(tasksAtMoves).toEqual([0, 0]);
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'old', shop_db_before_g1: 'new' });
+    expect(world.listVolumes('sim')).toEqual({ shop_db: '' });
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    const safety = world.ctx.deps.state.request.restores.get('r1')?.safetyArchive ?? '';
+    expect(await readPayloads(world, safety)).toEqual({ db: 'new' });
+    await world.sim.clock.advance(RESTORE_GRACE_MS + 1);
+    await world.sim.run(removeExpiredData(world.ctx, never));
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'old' });
+  });
+
+  it.each(['swarm.updateService', 'payloads.write', 'payloads.renameData', 'payloads.removeVolume'])(
+    'is completed after a crash before %s',
+    async (call) => {
+      const { world, request } = await archiveShop();
+      const planned = await world.plan({ ...request, safety: 'none' });
+      if (planned.kind === 'wait') throw new Error(planned.why);
+      const run = () => world.sim.run(executeRequestOperation(world.ctx, 'r1', planned.work, { signal: never }));
+      world.process.crashBefore = call;
+      await run().catch(() => {});
+      expect(world.process.hasCrashed).toBe(true);
+      await world.sim.clock.advance(120_000);
+      world.restart();
+      await run();
+      expect(world.listVolumes('w1')).toEqual({ shop_db: 'old', shop_db_before_g1: 'new' });
+      expect(world.listHosts('shop_db')).toEqual(['w1']);
+    },
+  );
+
+  it('returns to the previous data if the restored service fails', async () => {
+    const { world, request } = await archiveShop();
+    let renames = 0;
+    world.process.onMutation = (call) => {
+      if (call !== 'payloads.renameData') return;
+      world.sim.world.setBehaviour('shop/db', ++renames <= 2 ? { kind: 'exit', code: 1 } : { kind: 'serve' });
+    };
+    await faultOf(world.execute(request));
+    expect(world.ctx.deps.state.request.restores.get('r1')?.phase).toBe('failed');
+    expect(world.listVolumes('w1')).toEqual({ shop_db: 'new' });
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
+  it('has another digest for another node, and does not run on an engine that has replaced it', async () => {
+    const constraints = '["node.role==worker", "node.labels.no!=db"]';
+    const { world, request } = await archiveShop({ db: `{ placement: { constraints: ${constraints} } }` });
+    const [, w1, w2] = world.swarm.nodes;
+    w2!.Spec = { ...w2!.Spec, Labels: { no: 'db' } };
+    const first = await world.plan(request);
+    [w1!.Spec, w2!.Spec] = [w2!.Spec, w1!.Spec];
+    world.swarm.tasks = [];
+    const second = await world.plan(request);
+    if (first.kind === 'wait' || second.kind === 'wait') throw new Error(JSON.stringify([first, second]));
+    expect(second.work.plan).toMatchObject({ volumeNodes: [{ node: CONFIGURED.w2, swarmNodeId: 'node-w2' }] });
+    expect(computeOperationDigest(second.work)).not.toBe(computeOperationDigest(first.work));
+    world.node(CONFIGURED.w2).world.swarm.localNodeId = 'another';
+    const run = executeRequestOperation(world.ctx, 'r1', second.work, { signal: never });
+    expect((await faultOf(world.sim.run(run))).code).toBe('PLAN_STALE');
+  });
+
+  it('waits until the live service is pinned, and then pins the archived one', async () => {
+    const { world, request } = await archiveShop({ db: ON_A_WORKER });
+    expect(await world.plan(request)).toMatchObject({ kind: 'wait', code: 'VOLUME_AMBIGUOUS' });
+    await world.deploy(declareShop({ db: pinTo('w1') }));
+    world.swarm.nodes.reverse();
+    await world.execute(request);
+    expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(['node.id==node-w1']);
+    expect(world.listVolumes('w1')['shop_db']).toBe('old');
+  });
+
+  it('recovers on a new cluster, on the node that git selects', async () => {
+    const { world, archive } = await archiveShop();
+    const group = await world.archiveGroup(archive);
+    const fresh = createWorld();
+    cpSync(join(world.sim.dir, 'archives'), join(fresh.sim.dir, 'archives'), { recursive: true });
+    fresh.sim.source.push(declareShop({ db: pinTo('w2') }));
+    await fresh.execute({ kind: 'Recover', stacks: ['shop'], archive: group });
+    expect([fresh.listVolumes('w1'), fresh.listVolumes('w2')['shop_db']]).toEqual([{}, 'old']);
+    expect(fresh.listHosts('shop_db')).toEqual(['w2']);
+  });
+
+  it('runs a drill that leaves nothing on any node', async () => {
+    const { world } = await archiveShop();
+    await world.sim.run(drill(world.ctx, 'shop', { signal: never }));
+    expect(world.process.callLog).toContain('payloads.write');
+    expect(world.swarm.services.map(({ Spec }) => Spec.Name)).toEqual(['shop_db']);
+    expect([world.listVolumes('w1'), world.listVolumes('w2')]).toEqual([{ shop_db: 'new' }, {}]);
+  });
+
+  it.each(['Clone', 'Move'])('refuses a %s', async (kind) => {
+    const world = await deployShop();
+    const why = expect.stringContaining('--target copy');
+    expect(await world.plan({ kind, stack: 'shop', target: 'copy' })).toEqual({ kind: 'wait', why });
+  });
+});
+
+it('purges the copies on every node, once no service mounts them, and keeps those of a Compose project', async () => {
+  const world = await deployShop();
+  world.node(CONFIGURED.w2).world.engine.addVolume('shop_db', { 'com.docker.compose.project': 'shop' });
+  const request = { kind: 'Purge', stack: 'shop', volumes: ['db'] };
+  expect((await world.plan(request)).kind).toBe('wait');
+  world.swarm.removeService('shop_db');
+  const volumes = [{ node: 'local' }, { node: CONFIGURED.w1 }];
+  expect(await world.plan(request)).toMatchObject({ work: { plan: { volumes } } });
+  await world.execute(request);
+  expect((['sim', 'w1', 'w2'] as const).map((node) => world.listVolumes(node))).toEqual([{}, {}, { shop_db: '' }]);
+});
+
+it('warns about a local volume of a service that is not pinned', async () => {
+  const world = createWorld();
+  world.sim.source.push(declareShop({ db: pinTo('w1'), files: ON_A_WORKER, cache: '{ mode: global }' }));
+  const [result] = await world.sim.evaluate();
+  const warnings = result?.kind === 'evaluated' ? result.resolved.warnings : null;
+  expect(warnings).toMatchObject([{ code: 'SWARM_VOLUME_UNPINNED', place: { file: 'shop/compose.yaml' } }]);
+});
