@@ -72,6 +72,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   SWARM_KEY_IGNORED: 'a Compose key has no effect on Swarm; the stack is deployed without it',
   SWARM_KEY_UNSUPPORTED: 'a Compose key or a stack setting cannot work on Swarm',
   SWARM_SPEC_INVALID: 'Swarm would reject a name, a value or a combination of keys in a Compose file',
+  SWARM_VOLUME_UNPINNED: 'a Swarm service mounts a local volume, and no constraint keeps it on the node with the data',
   SWARM_MOUNT_REFUSED: 'a relative bind mount cannot become configs, and the nodes of a Swarm have no checkout',
   STACK_TWICE: 'two stacks have the same name',
   TEMPLATE_FAILED: 'the template of an app cannot be rendered with these variables',

@@ -67,7 +67,10 @@ it('backs up PostgreSQL on a worker and restores it on a signed request', { time
   expect(await swarm.manager.docker('service', 'inspect', '--format', format, SERVICE)).toBe('["node.role == worker"]');
   await query("insert into entries values ('later')");
 
-  await fleet.waitForReady(fleet.push({ [`${STACK}/compose.yaml`]: declareDatabase(`node.hostname == ${holder}`) }), id);
+  await fleet.waitForReady(
+    fleet.push({ [`${STACK}/compose.yaml`]: declareDatabase(`node.hostname == ${holder}`) }),
+    id,
+  );
   // Neither the removal of the backup's pin nor the new constraint has replaced the task.
   expect(await swarm.listRunningTasks(SERVICE)).toEqual([after]);
   await fleet.submitRequest('undo', 'restore', id, '--archive', archive);

@@ -139,6 +139,7 @@ export class RestoreWorld {
     const guardNode = (node: string, ports: NodePorts): NodePorts => ({
       ...ports,
       engine: process.guard('runtime', ports.engine, (name) => !reads.test(name)),
+      swarm: process.guard('swarm', ports.swarm, (name) => /^(create|update|remove)/.test(name)),
       jobs: process.guard('oneShots', ports.jobs, (name) => /^(start|remove|kill)$/.test(name)),
       payloads: process.guard('payloads', this.payloads(node), (name) => !reads.test(name)),
     });

@@ -29,7 +29,7 @@ export class SwarmDataWorld extends RestoreWorld {
 
   constructor(configured: readonly Hostname[] = ['w1', 'w2']) {
     super();
-    this.sim.world.engine.addImage('web:1');
+    this.sim.world.addImage('web:1');
     for (const hostname of ['w1', 'w2']) this.swarm.addNode(hostname);
     for (const hostname of configured) {
       const { swarm } = this.addNode(CONFIGURED[hostname]).world;

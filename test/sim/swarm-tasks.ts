@@ -61,8 +61,15 @@ export function stepService(swarm: SimSwarm, service: SimService, nowMs: number)
   const getSlot = (task: SwarmTask) => task.Slot ?? task.NodeID ?? '';
   const findLatest = (slot: number | string) => listTasks().findLast((task) => getSlot(task) === slot);
   const isCurrent = (task: SwarmTask): boolean =>
-    isDeepStrictEqual(task.Spec, service.Spec.TaskTemplate) &&
+    (isDeepStrictEqual(task.Spec, service.Spec.TaskTemplate) || differsOnlyInPlacement(task)) &&
     task.JobIteration?.Index === service.JobStatus?.JobIteration.Index;
+
+  /** Swarm keeps such a task if its node meets the new constraints. */
+  function differsOnlyInPlacement({ Spec, NodeID }: SwarmTask): boolean {
+    const node = swarm.nodes.find(({ ID }) => ID === NodeID);
+    const isSame = isDeepStrictEqual({ ...Spec, Placement: {} }, { ...service.Spec.TaskTemplate, Placement: {} });
+    return isSame && node !== undefined && matchesConstraints(node, service);
+  }
 
   function setState(task: SimTask, State: string, more: Partial<SwarmTask['Status']> = {}): void {
     const { ContainerStatus } = task.Status;

@@ -9,6 +9,7 @@ import { toSwarmDesired } from '../../core/swarm/translate/desired-state.ts';
 import { translateService } from '../../core/swarm/translate/service.ts';
 import { findSwarmOnlyKeys } from '../../core/swarm/translate/swarm-only-keys.ts';
 import { unescapeModel } from '../../core/swarm/translate/values.ts';
+import { findUnpinnedVolumes } from '../../core/swarm/unpinned-volumes.ts';
 import type { Resolution } from './resolution.ts';
 import { resolveSwarmFiles } from './swarm-files/resolve-files.ts';
 
@@ -60,6 +61,8 @@ export async function translateForSwarm(
       return [name, spec];
     }),
   );
+  for (const { severity: _severity, path, ...finding } of findUnpinnedVolumes(services))
+    resolution.warn({ ...finding, place: sources.locate(path, escaped) ?? resolution.stack.place });
   const masking = {
     salt,
     secretValues: [...secretValues, ...findSecretValues(project)].filter((value) => value.length >= 4),

@@ -2,7 +2,6 @@
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Fault } from '../../../src/core/fault.ts';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
@@ -68,7 +67,8 @@ describe('a backup', () => {
     world.swarm.nodes.reverse();
     const process = new CrashingProcess();
     process.onMutation = (call) => {
-      if (process.callLog.filter((name) => name === 'swarm.updateService').length === update) process.crashBefore = call;
+      if (process.callLog.filter((name) => name === 'swarm.updateService').length === update)
+        process.crashBefore = call;
     };
     world.restart(process);
     await world.backUp().catch(() => {});
@@ -90,11 +90,11 @@ describe('a backup', () => {
 
   it('is refused if the node does not answer, but not because of another node', async () => {
     const world = await deployShop();
-    const cut = (hostname: 'w1' | 'w2') =>
-      world.node(CONFIGURED[hostname]).world.failNext('swarm.readNodeId', new Fault('ENGINE_UNREACHABLE', 'down'));
-    cut('w1');
+    const [w1, w2] = [world.node(CONFIGURED.w1).world, world.node(CONFIGURED.w2).world];
+    w1.setReachable(false);
     await expectRefusal(world, 'ENGINE_UNREACHABLE', { swarmNode: 'w1' });
-    cut('w2');
+    w1.setReachable(true);
+    w2.setReachable(false);
     expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
   });
 
@@ -258,6 +258,6 @@ it('warns about a local volume of a service that is not pinned', async () => {
   const world = createWorld();
   world.sim.source.push(declareShop({ db: pinTo('w1'), files: ON_A_WORKER, cache: '{ mode: global }' }));
   const [result] = await world.sim.evaluate();
-  const warnings = result?.kind === 'evaluated' ? result.resolved.warnings : null;
+  const warnings = result?.kind === 'evaluated' ? result.resolved.diagnostics : null;
   expect(warnings).toMatchObject([{ code: 'SWARM_VOLUME_UNPINNED', place: { file: 'shop/compose.yaml' } }]);
 });

@@ -36,7 +36,7 @@ export async function locateVolumes(
   const listMounted = (services: VolumeUse['users']): readonly string[] =>
     services.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate).map(({ Source }) => Source));
   const names = new Set([...listMounted(deployed), ...listMounted(declared)]);
-  const engines = await listClusterEngines(ctx, swarm, signal, names.size === 0 ? [] : undefined);
+  const engines = await listClusterEngines(ctx, swarm, signal);
   const volumes = new Map<string, VolumeLocation | Fault>();
   for (const name of names) {
     const selectUsers = (services: VolumeUse['users']) =>

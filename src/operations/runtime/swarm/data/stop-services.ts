@@ -1,8 +1,8 @@
 // Stops Swarm services until their containers have ended. Stopping a container would only make Swarm start another.
 
 import { Fault } from '../../../../core/fault.ts';
-import type { ServiceSpec, SwarmService } from '../../../../core/swarm/objects.ts';
-import { listStackServices } from '../../../../core/swarm/stack-objects.ts';
+import type { ServiceSpec, SwarmService, SwarmTask } from '../../../../core/swarm/objects.ts';
+import { isLive, listStackServices } from '../../../../core/swarm/stack-objects.ts';
 import { toStoppedSpec } from '../../../../core/swarm/stopped.ts';
 import { hasTaskEnded } from '../../../../core/swarm/volume-placement.ts';
 import type { OperationContext } from '../../../context.ts';
@@ -52,7 +52,8 @@ export async function stopServices(
     const { tasks, nodes } = await port.observe(signal);
     // A node that is down never reports the end of its task. If its engine answers, its containers tell.
     const isUp = (id?: string): boolean => nodes.some(({ ID, Status }) => ID === id && Status.State !== 'down');
-    const task = tasks.find((task) => ids.includes(task.ServiceID) && isUp(task.NodeID) && !hasTaskEnded(task));
+    const mayRun = (task: SwarmTask): boolean => isLive(task) || (isUp(task.NodeID) && !hasTaskEnded(task));
+    const task = tasks.find((task) => ids.includes(task.ServiceID) && mayRun(task));
     if (task) return task.ServiceID;
     for (const { deps } of contexts.values()) {
       const { containers } = await deps.engine.observe({ inspect: 'known', signal });
@@ -62,6 +63,8 @@ export async function stopServices(
     }
     return undefined;
   }
+  // The orchestrator reacts to an update after the call has returned.
+  await clock.sleep(POLL_MS, signal);
   for (let id = await findRemaining(); id !== undefined; id = await findRemaining()) {
     const service = services.find(({ ID }) => ID === id)?.Spec.Name ?? id;
     if (clock.nowMs() >= untilMs)
