@@ -110,6 +110,12 @@ export async function findForeignUser(
   return user && `${user} also uses the data: stop it or its service first`;
 }
 
+/** Counts as a forced update, so that the tasks that failed on the previous data are not taken for a crash loop. */
+function stopForNewData(spec: ServiceSpec): ServiceSpec | null {
+  const ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1;
+  return toStoppedSpec({ ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } });
+}
+
 /**
  * The stops are not recorded as quiesced, because recovery would start the services on partial data. The deploy of the
  * restore or of its rollback starts them.
@@ -121,7 +127,7 @@ export async function stopVolumeUsers(
   signal: AbortSignal,
 ): Promise<void> {
   const ids = listOwnUsers(await ctx.deps.swarm.observe(signal), plan, names).map(({ ID }) => ID);
-  await stopServices(ctx, ids, toStoppedSpec, signal);
+  await stopServices(ctx, ids, stopForNewData, signal);
   const user = await findActiveUser(ctx, plan, names);
   if (user !== null) throw new Fault('RESTORE_FAILED', `${user} uses the data: stop it or its service`);
 }
