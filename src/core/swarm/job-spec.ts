@@ -57,7 +57,8 @@ export function buildJobSpec(input: JobSpecInput): ServiceSpec {
 function buildContainerSpec(input: JobSpecInput, service: ContainerSpec | undefined): ContainerSpec {
   const { job } = input;
   const { Hostname, TTY, OpenStdin, StopSignal, Configs, Secrets, ...inherited } = service ?? { Image: '' };
-  const image = job.image ?? inherited.Image;
+  // Only Compose's output names the image that the service is pinned to.
+  const image: string = job.image ?? input.project.services[job.service ?? '']?.image ?? inherited.Image;
   if (image === '') fail(job, 'neither the job nor its service has an image');
   return {
     ...inherited,

@@ -2,11 +2,11 @@
 import { Fault } from '../../core/fault.ts';
 import { toJobServiceName } from '../../core/swarm/job-service.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../core/swarm/objects.ts';
-import { hasTaskEnded } from '../../core/swarm/volume-placement.ts';
+import { hasEnded, listTasks } from '../../core/swarm/stack-objects.ts';
 import type { LogLine } from '../../ports/container-engine.ts';
 import type { JobState } from '../../ports/hooks.ts';
 import { TaskOutput } from './task-output.ts';
-import { type Cluster, getHostname, isOnDownNode, listTasks, pollCluster } from './tasks.ts';
+import { type Cluster, getHostname, isOnDownNode, pollCluster } from './tasks.ts';
 
 /** The exit code of a process that SIGTERM ended. Swarm does not keep that of a stopped job. */
 const STOPPED_EXIT_CODE = 143;
@@ -21,10 +21,11 @@ export async function findJob({ swarm }: Cluster, name: string, signal: AbortSig
   const observed = await swarm.observe(signal);
   const service = findJobService(observed, name);
   if (!service) return { kind: 'absent' };
-  const tasks = listTasks(observed, service.ID);
-  if (!tasks.every(hasTaskEnded)) return { kind: 'running' };
+  const tasks = listTasks(observed, service);
+  if (!tasks.every(hasEnded)) return { kind: 'running' };
   if (isStopped(service)) return { kind: 'ended', exitCode: STOPPED_EXIT_CODE };
-  return tasks[0] ? { kind: 'ended', exitCode: getExitCode(tasks[0]) ?? -1 } : { kind: 'running' };
+  const first = tasks.at(-1);
+  return first ? { kind: 'ended', exitCode: getExitCode(first) ?? -1 } : { kind: 'running' };
 }
 
 /** Returns null if the task ended without a result of its command, for example because it was rejected. */
@@ -47,15 +48,15 @@ export async function watchJob(
   try {
     return await pollCluster(cluster, signal, async (observed) => {
       const service = findJobService(observed, name) ?? fail("the job's service was removed while it was running");
-      const tasks = listTasks(observed, service.ID);
-      if (isStopped(service)) return tasks.every(hasTaskEnded) ? STOPPED_EXIT_CODE : null;
-      const [task] = tasks;
+      const tasks = listTasks(observed, service);
+      if (isStopped(service)) return tasks.every(hasEnded) ? STOPPED_EXIT_CODE : null;
+      const task = tasks.at(-1);
       if (!task) return null;
       const { State: state, Err: reason } = task.Status;
       const node = getHostname(observed, task.NodeID);
       watched.output ??= new TaskOutput(cluster.swarm, task.ID, onLine);
       const { output } = watched;
-      if (!hasTaskEnded(task)) {
+      if (!hasEnded(task)) {
         if (isOnDownNode(observed, task)) fail(`node ${node} went down while it was running the job`);
         if (state === 'running') output.follow();
         if (reason && reason !== watched.reason)
@@ -81,8 +82,8 @@ export async function killJob(cluster: Cluster, name: string, signal: AbortSigna
   await pollCluster(cluster, signal, async (observed) => {
     const service = findJobService(observed, name);
     if (!service) return true;
-    const tasks = listTasks(observed, service.ID);
-    const live = tasks.filter((task) => !hasTaskEnded(task));
+    const tasks = listTasks(observed, service);
+    const live = tasks.filter((task) => !hasEnded(task));
     if (live.length === 0 && (tasks.length > 0 || isStopped(service))) return true;
     if (!isStopped(service)) {
       const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 0 } };

@@ -1,16 +1,18 @@
 // Implements the hook ports (scaling, health, jobs and exec) for one stack on a Swarm.
 import { Fault } from '../../core/fault.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import { assessService } from '../../core/swarm/health.ts';
 import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';
-import { NAMESPACE_LABEL, type ObservedSwarm, type ServiceSpec, type SwarmService } from '../../core/swarm/objects.ts';
+import type { ObservedSwarm, ServiceSpec } from '../../core/swarm/objects.ts';
+import { OWNER_LABEL } from '../../core/swarm/spec-fields.ts';
+import { findService, hasEnded, listTasks } from '../../core/swarm/stack-objects.ts';
 import { unescapeModel } from '../../core/swarm/translate/values.ts';
-import { hasTaskEnded } from '../../core/swarm/volume-placement.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import { assertServiceExists, createControllerPorts, type HookAdapters, type HookStack } from '../engine-ports.ts';
 import { type ExecCluster, endExec, exec } from './exec.ts';
 import { findJob, findJobService, killJob, removeJob, watchJob } from './jobs.ts';
-import { isOnDownNode, listTasks, pollCluster } from './tasks.ts';
+import { isOnDownNode, pollCluster } from './tasks.ts';
 
 export interface SwarmHookAdapters extends ExecCluster, Pick<HookAdapters, 'http'> {
   /** Creates a service, and first the networks, configs and secrets that it lacks. */
@@ -23,24 +25,30 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
   const { swarm } = cluster;
   const { desired } = stack;
 
-  const findService = ({ services }: ObservedSwarm, key: string): SwarmService | undefined =>
-    services.find(
-      ({ Spec }) => Spec.Name === `${desired.project}_${key}` && Spec.Labels?.[NAMESPACE_LABEL] === desired.project,
-    );
+  const find = (observed: ObservedSwarm, key: string) => findService(observed, desired.project, key);
+
+  function isHealthy(swarm: ObservedSwarm, key: string): boolean {
+    const service = find(swarm, key);
+    if (!service) return false;
+    const oneShot = stack.isOneShot?.(key) ?? null;
+    const { state, ready } = assessService({ swarm, service, key, oneShot, nowMs: cluster.clock.nowMs() });
+    return state === 'healthy' && ready > 0;
+  }
 
   async function createMissingService(service: string, count: number, signal: AbortSignal): Promise<void> {
     const model = await stack.model(signal);
     const spec = model.swarm?.services.get(service);
     if (!spec) throw new Fault('HOOK_FAILED', `the stack has no service ${service}`, { data: { service } });
     countReplicas(service, spec);
-    await cluster.createService(withReplicas(spec, count), desired, model, signal);
+    const Labels = { ...spec.Labels, [OWNER_LABEL]: desired.projectDir };
+    await cluster.createService({ ...withReplicas(spec, count), Labels }, desired, model, signal);
   }
 
   /** Returns once the surplus tasks have exited, because the next action may rely on that. */
   async function scale(service: string, count: number, signal: AbortSignal): Promise<void> {
     assertServiceExists(stack, service);
     await pollCluster(cluster, signal, async (observed) => {
-      const found = findService(observed, service);
+      const found = find(observed, service);
       if (!found) {
         if (count > 0) await createMissingService(service, count, signal);
         return true;
@@ -50,7 +58,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
         await swarm.updateService(found, withReplicas(found.Spec, count), new AbortController().signal);
         return null;
       }
-      const live = listTasks(observed, found.ID).filter((task) => !hasTaskEnded(task) && !isOnDownNode(observed, task));
+      const live = listTasks(observed, found).filter((task) => !hasEnded(task) && !isOnDownNode(observed, task));
       return live.length <= count || null;
     });
   }
@@ -59,7 +67,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
     ...createControllerPorts(cluster, stack),
     async replicas(service, signal) {
       assertServiceExists(stack, service);
-      const found = findService(await swarm.observe(signal), service);
+      const found = find(await swarm.observe(signal), service);
       return found ? countReplicas(service, found.Spec) : 0;
     },
     scale,
@@ -71,7 +79,7 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
       for (const service of services ?? []) assertServiceExists(stack, service);
       const observed = await swarm.observe(signal);
       const names = services ?? desired.services.filter(({ replicas }) => replicas > 0).map(({ name }) => name);
-      return names.filter((name) => !isHealthy(observed, findService(observed, name)));
+      return names.filter((name) => !isHealthy(observed, name));
     },
 
     // Swarm runs a job again after a change of leader if its task has failed or has been forgotten.
@@ -105,11 +113,9 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
 
     async exec(request, onLine, signal) {
       const environment = await stack.resolveSecrets(request.environment);
-      const find = (observed: ObservedSwarm) => findService(observed, request.service);
-      return exec(cluster, find, { ...request, environment }, onLine, signal);
+      return exec(cluster, (observed) => find(observed, request.service), { ...request, environment }, onLine, signal);
     },
-    endExec: ({ service, mark }, signal) =>
-      endExec(cluster, (observed) => findService(observed, service), mark, signal),
+    endExec: ({ service, mark }, signal) => endExec(cluster, (observed) => find(observed, service), mark, signal),
   };
 }
 
@@ -122,19 +128,4 @@ function countReplicas(service: string, { Mode }: ServiceSpec): number {
   if (Mode?.Global || Mode?.GlobalJob || Mode?.ReplicatedJob)
     throw new Fault('HOOK_FAILED', `cannot scale ${service}: its mode is not \`replicated\``, { data: { service } });
   return Mode?.Replicated?.Replicas ?? 1;
-}
-
-/** Swarm reports a task as running only after its healthcheck has passed. A job is healthy once it has completed. */
-function isHealthy(observed: ObservedSwarm, service: SwarmService | undefined): boolean {
-  if (!service) return false;
-  const { Mode } = service.Spec;
-  const { DesiredTasks = 0, CompletedTasks = 0 } = service.ServiceStatus ?? {};
-  const tasks = listTasks(observed, service.ID);
-  if (Mode?.ReplicatedJob) return CompletedTasks >= (Mode.ReplicatedJob.TotalCompletions ?? 1);
-  if (Mode?.GlobalJob) return CompletedTasks > 0 && tasks.every(hasTaskEnded);
-  const wanted = Mode?.Replicated?.Replicas ?? DesiredTasks;
-  const running = tasks.filter(
-    (task) => task.DesiredState === 'running' && task.Status.State === 'running' && !isOnDownNode(observed, task),
-  );
-  return wanted > 0 && running.length >= wanted;
 }

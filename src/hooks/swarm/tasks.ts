@@ -11,12 +11,6 @@ export interface Cluster {
 const FIRST_POLL_MS = 200;
 const MAX_POLL_MS = 2_000;
 
-/** Lists a service's tasks, oldest first. */
-export const listTasks = ({ tasks }: ObservedSwarm, serviceId: string): readonly SwarmTask[] =>
-  tasks
-    .filter((task) => task.ServiceID === serviceId)
-    .sort((left, right) => Date.parse(left.CreatedAt) - Date.parse(right.CreatedAt));
-
 /** The state of such a task is the last one that its node reported. */
 export const isOnDownNode = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
   nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'down');

@@ -1,5 +1,6 @@
 // Reads the values of `ref+cluster://` and `ref+stack://` from a live Swarm.
-import { NAMESPACE_LABEL, type ObservedSwarm } from '../../core/swarm/objects.ts';
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
+import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
 import type { ClusterKey } from '../../refs/cluster.ts';
 import type { Facts } from '../../refs/facts.ts';
 
@@ -14,12 +15,9 @@ export function readClusterFacts({ nodes }: ObservedSwarm): Facts<ClusterKey> {
 }
 
 /** Returns the container of the service's first running task, or null if none is running. */
-export function findTaskContainer({ services, tasks }: ObservedSwarm, project: string, key: string): string | null {
-  const service = services.find(
-    ({ Spec }) => Spec.Name === `${project}_${key}` && Spec.Labels?.[NAMESPACE_LABEL] === project,
-  );
-  const [first] = tasks
-    .filter((task) => task.ServiceID === service?.ID && task.DesiredState === 'running')
+export function findTaskContainer(swarm: ObservedSwarm, project: string, key: string): string | null {
+  const service = findService(swarm, project, key);
+  const [first] = (service ? listLiveTasks(swarm, service) : [])
     .filter(({ Status }) => Status.State === 'running')
     .sort((left, right) => (left.Slot ?? 0) - (right.Slot ?? 0));
   return first?.Status.ContainerStatus?.ContainerID ?? null;

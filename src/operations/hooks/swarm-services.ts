@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../core/swarm/objects.ts';
 import type { OperationContext } from '../context.ts';
 import { createFiles } from '../runtime/swarm/files.ts';
 import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
+import { applyVolumeOwners } from '../runtime/swarm/volume-owners.ts';
 
 /** On any other node, the job would get an empty volume of the same name. */
 export async function placeJob(
@@ -38,15 +39,16 @@ export async function placeJob(
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { Constraints } } };
 }
 
-/** Creates the networks, configs and secrets that the service lacks as a deploy would, so that the deploy adopts them. */
+/** Prepares the service's networks, configs, secrets and volumes as a deploy would, so that the deploy adopts them. */
 export async function createHookService(
-  { deps: { swarm } }: OperationContext,
+  { deps }: OperationContext,
   spec: ServiceSpec,
   desired: Desired,
   model: Model,
   signal: AbortSignal,
 ): Promise<void> {
   if (!desired.swarm || !model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
+  const { swarm } = deps;
   const { Networks = [], ContainerSpec } = spec.TaskTemplate;
   const observed = await swarm.observe(signal);
   for (const { spec: network, isExternal } of desired.swarm.networks) {
@@ -60,6 +62,7 @@ export async function createHookService(
   };
   const files = desired.swarm.files.filter((file) => used[file.kind].includes(file.spec.Name));
   const ids = await createFiles(swarm, { ...desired.swarm, files }, model.swarm.contents, observed, signal);
+  await applyVolumeOwners(deps, desired, [spec], observed, signal);
   signal.throwIfAborted();
   // Do not abort this call. The manager could create the service after the hook has looked for it to stop it.
   await swarm.createService(withFileIds(spec, ids), new AbortController().signal);

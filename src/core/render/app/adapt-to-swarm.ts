@@ -1,11 +1,13 @@
 // Gives a rendered app the Swarm settings with which it behaves as it does on Compose. What the template sets is kept.
+
+import type { VolumeOwner } from '../../state/desired.ts';
 import type { ComposeJson } from '../project-context.ts';
 
 /** Does not validate: whatever has an unexpected type is left for Compose to report. */
-export function adaptToSwarm(project: ComposeJson): ComposeJson {
+export function adaptToSwarm(project: ComposeJson, owners: readonly VolumeOwner[]): ComposeJson {
   const services = Object.entries<ComposeJson>(project.services).map(([name, service]) => [
     name,
-    withDeploy(withTmpfsMounts(service), project),
+    withDeploy(withTmpfsMounts(withoutCopies(service, owners)), project),
   ]);
   const network = project.networks?.default;
   // Consumers join the default network, and those on Compose can do so only if it is attachable.
@@ -16,6 +18,19 @@ export function adaptToSwarm(project: ComposeJson): ComposeJson {
 }
 
 const toList = (value: ComposeJson): readonly ComposeJson[] => [value ?? []].flat();
+
+const getSource = (mount: ComposeJson): unknown => (typeof mount === 'string' ? mount.split(':')[0] : mount?.source);
+
+/** A task would copy the image's owner onto a volume that is still empty. */
+function withoutCopies(service: ComposeJson, owners: readonly VolumeOwner[]): ComposeJson {
+  if (!Array.isArray(service.volumes)) return service;
+  const volumes = service.volumes.map((mount: ComposeJson) => {
+    if (!owners.some(({ volume }) => volume === getSource(mount))) return mount;
+    if (typeof mount !== 'string') return { ...mount, volume: { ...mount.volume, nocopy: true } };
+    return `${mount}${mount.split(':').length > 2 ? ',' : ':'}nocopy`;
+  });
+  return { ...service, volumes };
+}
 
 function withDeploy(service: ComposeJson, project: ComposeJson): ComposeJson {
   const hasLocalData = toList(service.volumes).some((mount) => isLocalVolume(mount, project));
@@ -31,7 +46,7 @@ function withDeploy(service: ComposeJson, project: ComposeJson): ComposeJson {
 }
 
 function isLocalVolume(mount: ComposeJson, { volumes }: ComposeJson): boolean {
-  const source = typeof mount === 'string' ? mount.split(':')[0] : mount?.source;
+  const source = getSource(mount);
   if (typeof source !== 'string' || !Object.hasOwn(volumes ?? {}, source)) return false;
   const { driver = 'local', driver_opts: options } = volumes[source] ?? {};
   return driver === 'local' && !['nfs', 'nfs4', 'cifs'].includes(options?.type);

@@ -179,7 +179,7 @@ export function renderApp({ stack, fleet }: RenderInput): RenderedApp {
   }
   const { name: _project, ...rest } = project;
   const file = { ...rest, services: renderedServices };
-  const adapted = stack.runtime === 'swarm' ? adaptToSwarm(file) : file;
+  const adapted = stack.runtime === 'swarm' ? adaptToSwarm(file, merged.owners) : file;
   const text = stringifyDocument(tokenizeLiteralRefs(adapted, stack, tokenizer));
   const used = new Set(findTokens(text));
   return {

@@ -18,6 +18,7 @@ import type { RunContext } from '../stack-runtime.ts';
 import { createFiles } from './files.ts';
 import { waitForRemovedTasks } from './remove.ts';
 import { updateService } from './update-service.ts';
+import { applyVolumeOwners } from './volume-owners.ts';
 
 export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ctx: RunContext): Promise<void> {
   const { swarm, store } = deps;
@@ -56,6 +57,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
       TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate.ContainerSpec, Image } },
     });
   }
+  await applyVolumeOwners(deps, desired, [...specs.values()], observed, signal);
 
   for (const change of changes) {
     if (change.id === null || (change.repair !== 'remove' && change.repair !== 'recreate')) continue;

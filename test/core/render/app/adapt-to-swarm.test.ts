@@ -27,6 +27,7 @@ it('keeps a bundled app with its data, and turns its tmpfs into a mount', () => 
     placement: { constraints: ['node.role == manager'] },
   });
   expect(services.gitea).not.toHaveProperty('tmpfs');
+  expect(services.gitea.volumes[0]).toBe('data:/var/lib/gitea:rw,nocopy');
   expect(services.gitea.volumes.at(-1)).toEqual({ type: 'tmpfs', target: '/etc/gitea', tmpfs: {} });
   expect(networks).toEqual({ database: { name: 'pg_default', external: true }, default: { attachable: true } });
 });
@@ -37,9 +38,12 @@ it('changes nothing on Compose', () => {
 
 it("keeps the template's own settings, the virtual IP of published ports, and shared volumes free to move", () => {
   const deploy = { endpoint_mode: 'vip', placement: { constraints: ['node.hostname == db1'] } };
-  const { services } = adaptToSwarm({
-    services: { db: { volumes: ['data:/data'], deploy }, web: { ports: ['80:80'], volumes: ['shared:/srv'] } },
-    volumes: { data: null, shared: { driver_opts: { type: 'nfs' } } },
-  });
+  const { services } = adaptToSwarm(
+    {
+      services: { db: { volumes: ['data:/data'], deploy }, web: { ports: ['80:80'], volumes: ['shared:/srv'] } },
+      volumes: { data: null, shared: { driver_opts: { type: 'nfs' } } },
+    },
+    [],
+  );
   expect([services.db.deploy, services.web.deploy]).toEqual([deploy, {}]);
 });

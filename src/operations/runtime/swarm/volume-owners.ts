@@ -1,0 +1,99 @@
+// Applies the declared owner and mode to a volume before its first use. Swarm creates a volume only for a task, on
+// whichever node that is, so a job does it.
+import { Fault } from '../../../core/fault.ts';
+import { digestParts } from '../../../core/render/content-digests.ts';
+import type { Desired, VolumeOwner } from '../../../core/state/desired.ts';
+import { JOB_LABELS, toJobServiceName } from '../../../core/swarm/job-service.ts';
+import type { ObservedSwarm, ServiceSpec } from '../../../core/swarm/objects.ts';
+import { describeTask } from '../../../core/swarm/replicas.ts';
+import { hasEnded, listStackServices, listTasks } from '../../../core/swarm/stack-objects.ts';
+import { classifyVolume, listVolumeMounts, mountsVolume, placeVolume } from '../../../core/swarm/volume-placement.ts';
+import type { Dependencies } from '../../dependencies.ts';
+
+const POLL_MS = 250;
+const SCRIPT = 'chown "$1" "$3" && chmod "$2" "$3"';
+
+/** `specs` are about to be sent. A volume that a deployed service mounts is left alone, so nothing needs recording. */
+export async function applyVolumeOwners(
+  deps: Dependencies,
+  desired: Desired,
+  specs: readonly ServiceSpec[],
+  observed: ObservedSwarm,
+  signal: AbortSignal,
+): Promise<void> {
+  const deployed = listStackServices(observed, desired.project);
+  for (const owner of desired.owners) {
+    const isUser = ({ TaskTemplate }: ServiceSpec): boolean => mountsVolume(TaskTemplate, owner.volume);
+    const users = specs.filter(isUser);
+    if (users.length === 0 || deployed.some(({ Spec }) => isUser(Spec))) continue;
+    await runJob(deps, buildOwnerJob(desired.project, owner, users, observed), owner, observed, signal);
+  }
+}
+
+function buildOwnerJob(
+  project: string,
+  { volume, uid, gid, mode }: VolumeOwner,
+  users: readonly ServiceSpec[],
+  observed: ObservedSwarm,
+): ServiceSpec {
+  const { TaskTemplate: template } = users[0]!;
+  const mount = listVolumeMounts(template).find(({ Source }) => Source === volume)!;
+  let Constraints = template.Placement?.Constraints ?? [];
+  if (classifyVolume(mount) === 'local') {
+    const placed = placeVolume(observed, { name: volume, users: users.map((Spec) => ({ Spec })), copies: new Map() });
+    if (placed instanceof Fault) throw placed;
+    Constraints = [`node.id == ${placed.swarmNode.ID}`];
+  }
+  // The job copies the image's files into a new volume. The services do not, because that would reset its owner.
+  const VolumeOptions = { ...(mount['VolumeOptions'] as object), NoCopy: false, Subpath: '' };
+  return {
+    Name: toJobServiceName(`${project}-volume-owner-${digestParts(project, volume).slice(0, 12)}`),
+    Labels: { [JOB_LABELS.owner]: `${project}/volume-owner`, [JOB_LABELS.project]: project },
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    TaskTemplate: {
+      ContainerSpec: {
+        Image: template.ContainerSpec.Image,
+        Command: ['/bin/sh', '-c', SCRIPT, 'sh', `${uid}:${gid}`, mode, mount.Target],
+        User: '0:0',
+        Mounts: [{ ...mount, ReadOnly: false, VolumeOptions }],
+        Healthcheck: { Test: ['NONE'] },
+      },
+      Placement: { Constraints },
+      RestartPolicy: { Condition: 'none' },
+    },
+  };
+}
+
+/** The job is idempotent, so one that a crash left behind is replaced. */
+async function runJob(
+  { swarm, clock, settings }: Dependencies,
+  spec: ServiceSpec,
+  { volume }: VolumeOwner,
+  before: ObservedSwarm,
+  signal: AbortSignal,
+): Promise<void> {
+  const leftover = before.services.find(({ Spec }) => Spec.Name === spec.Name);
+  if (leftover) await swarm.removeService(leftover.ID, signal);
+  const ID = await swarm.createService(spec, signal);
+  const untilMs = clock.nowMs() + settings.timeoutMs;
+  try {
+    for (;;) {
+      const observed = await swarm.observe(signal);
+      const [task] = listTasks(observed, { ID });
+      if (task?.Status.State === 'complete') return;
+      if ((task && hasEnded(task)) || clock.nowMs() > untilMs) {
+        const reason = task ? describeTask(observed, task) : 'Swarm started no task';
+        throw new Fault(
+          'ENGINE_REFUSED',
+          `cannot set the owner of volume ${volume} with sh, chown and chmod: ${reason}`,
+          {
+            data: { volume },
+          },
+        );
+      }
+      await clock.sleep(POLL_MS, signal);
+    }
+  } finally {
+    await swarm.removeService(ID, new AbortController().signal);
+  }
+}
