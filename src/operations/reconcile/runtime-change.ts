@@ -107,7 +107,7 @@ async function listLostVolumes(
     if (others.length === 0 && index.volumes.has(volume)) return [];
     return [
       {
-        problem: `volume ${volume} is on ${others.length > 0 ? `Swarm node ${others.join(', ')}` : 'another Swarm node'}, where Compose on ${host} would not find it`,
+        problem: `the data of volume ${volume} may be on ${others.length > 0 ? `Swarm node ${others.join(', ')}` : 'another Swarm node'}, where Compose on ${host} would not find it`,
         remedy: `copy volume ${volume} to ${host} while the stack is stopped`,
       },
     ];

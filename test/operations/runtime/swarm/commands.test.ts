@@ -198,6 +198,17 @@ describe('a change of runtime', () => {
     expect(await run('apply shop --yes --without-data')).toMatchObject({ code: 0 });
   });
 
+  it('to Compose does not mistake an outdated local volume for that of a stopped service', async () => {
+    const { sim, run, act, findRefusal, prune } = await deploy(declare(database(), 'compose'));
+    sim.source.push(declare(database('worker')));
+    await prune();
+    expect(await run('apply shop --yes --without-data')).toMatchObject({ code: 0 });
+    await act('stop');
+    sim.source.push(declare(database(), 'compose'));
+    await prune();
+    expect((await findRefusal())?.code).toBe('RUNTIME_CHANGED');
+  });
+
   it.each([
     ['compose', 'swarm'],
     ['swarm', 'compose'],
