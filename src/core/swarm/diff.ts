@@ -8,7 +8,7 @@ import { digestParts } from '../render/content-digests.ts';
 import { compareSpecs } from './compare-specs.ts';
 import type { DesiredSwarmService } from './desired.ts';
 import { diffSwarmNetworks } from './diff-networks.ts';
-import { describeFileChanges, keepEqualConfigs } from './files.ts';
+import { describeFileChanges, keepEqualConfigs, listMissingFileWarnings } from './files.ts';
 import { isPaused } from './halted-updates.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from './objects.ts';
 import { describeTask, listReplicas } from './replicas.ts';
@@ -47,6 +47,7 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
     else add('refuse', 'foreign-project', { name: desired.project, detail: 'it runs as a Swarm stack' });
   }
   diffSwarmNetworks(input, swarm, add, warnings);
+  warnings.push(...listMissingFileWarnings(desired.swarm, swarm));
   for (const service of services) {
     const key = getServiceKey(service, desired.project);
     if (declared.some(({ spec }) => spec.Name === service.Spec.Name)) continue;

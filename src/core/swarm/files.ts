@@ -130,16 +130,17 @@ export function keepEqualConfigs(
   });
 }
 
-/** The files that a service needs and the cluster lacks. A deploy creates them, unless they are external. */
-export function listMissingFiles(desired: DesiredSwarm, observed: ObservedSwarm): readonly DesiredSwarmFile[] {
-  const absent = desired.files.filter(({ kind, spec }) => !findObserved(observed, kind, spec.Name));
-  if (absent.length === 0) return absent;
-  const uses = desired.services.flatMap(({ spec }) => {
-    const live = observed.services.find(({ Spec }) => Spec.Name === spec.Name)?.Spec;
-    return listUses(keepEqualConfigs(spec, live, desired, observed).TaskTemplate.ContainerSpec);
-  });
-  return absent.filter(({ kind, spec }) => uses.some((use) => use.kind === kind && use.name === spec.Name));
-}
+/** Only warnings, because a hook or an earlier stack may still create them. */
+export const listMissingFileWarnings = (
+  desired: DesiredSwarm | undefined,
+  observed: ObservedSwarm,
+): readonly string[] =>
+  (desired?.files ?? [])
+    .filter(({ kind, spec, isExternal }) => isExternal && !findObserved(observed, kind, spec.Name))
+    .map(
+      ({ kind, spec: { Name } }) =>
+        `external ${kind} ${Name} does not exist in the Swarm; run \`docker ${kind} create ${Name} FILE\``,
+    );
 
 /** Lists the differences by path in the container, so that the order of the lists does not count. */
 export function describeFileChanges(

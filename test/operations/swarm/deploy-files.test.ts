@@ -49,12 +49,20 @@ it('rotates a config, and keeps the version that a rollback or a job needs', asy
 });
 
 it('changes nothing while an external secret is missing, and never removes it', async () => {
-  fixture.push(compose('configs: [app]\n    secrets: [key]', 'configs: { app: { file: app.conf } }\nsecrets: { key: { external: true } }'));
-  await fixture.sim.apply();
+  fixture.push(
+    compose(
+      'configs: [app]\n    secrets: [key]',
+      'configs: { app: { file: app.conf } }\nsecrets: { key: { external: true } }',
+    ),
+  );
+  expect(await fixture.sim.evaluate()).toMatchObject([{ diff: { warnings: [expect.stringContaining('key')] } }]);
+  expect((await fixture.sim.apply())?.failures.get('shop')).toMatchObject({ code: 'SWARM_FILE_MISSING' });
   expect([getSwarm().services, getSwarm().files.config]).toEqual([[], []]);
   createByHand('secret', 'key', 'external-value');
   await apply();
-  await fixture.sim.run(uninstall(fixture.sim.ctx, fixture.sim.deps.store.applied('shop')!, 'test', new AbortController().signal));
+  await fixture.sim.run(
+    uninstall(fixture.sim.ctx, fixture.sim.deps.store.applied('shop')!, 'test', new AbortController().signal),
+  );
   expect([listContents('config'), listContents('secret')]).toEqual([[], ['external-value']]);
 });
 
@@ -82,6 +90,7 @@ it('adopts an equal config without an update, and leaves it when it rotates', as
 
 it('replaces an adopted secret, and a config that differs', async () => {
   await deployByHand('outdated');
+  await expectChanges({ service: 'web', detail: expect.stringMatching(/shop_app.*shop_key/) });
   await apply();
   await expectChanges();
   const { Configs, Secrets } = getSwarm().service('shop_web').Spec.TaskTemplate.ContainerSpec;
