@@ -116,7 +116,8 @@ export async function buildManifest(
     files,
     images: desired.services.map((service) => {
       const pin = deployedImages[service.name];
-      const image = findObservedImage(index, pin?.id ?? service.image);
+      // A manager's own images say nothing about what the other nodes run.
+      const image = desired.swarm ? undefined : findObservedImage(index, pin?.id ?? service.image);
       return {
         service: service.name,
         reference: service.image,

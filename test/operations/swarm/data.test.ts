@@ -122,6 +122,12 @@ describe('a backup', () => {
     await expectRefusal(world, 'VOLUME_AMBIGUOUS', { cause: 'left-behind' });
   });
 
+  it("does not record the manager's image as the one that a worker runs", async () => {
+    const world = await deployShop();
+    const { manifest } = await readArchive(world.ctx.deps.archives!, await world.backUp());
+    expect(manifest.images).toEqual([{ service: 'db', reference: 'web:1', digest: null, imageId: null }]);
+  });
+
   it('ignores the placement of an excluded volume', async () => {
     const settings = 'backup: { volumes: { exclude: [cache] } }\n';
     const world = await deployShop({ db: pinTo('w1'), cache: '{ mode: global }' }, settings);
@@ -225,6 +231,19 @@ describe('a restore', () => {
     await fresh.execute({ kind: 'Recover', stacks: ['shop'], archive: group });
     expect([fresh.listVolumes('w1'), fresh.listVolumes('w2')['shop_db']]).toEqual([{}, 'old']);
     expect(fresh.listHosts('shop_db')).toEqual(['w2']);
+  });
+
+  it('runs a first boot on the node of the staged data, and removes it again', async () => {
+    const world = await deployShop(undefined, 'hooks: { pre_restore: [{ wait-healthy: { service: db } }] }\n');
+    const archive = await world.backUp();
+    const boots: (readonly string[])[] = [];
+    world.process.onMutation = (call) => {
+      if (call === 'swarm.updateService' && world.swarm.services.length > 1) boots.push(world.listHosts('shop-boot1_db'));
+    };
+    await world.execute({ kind: 'Restore', stack: 'shop', archive, safety: 'none' });
+    expect(boots).toEqual([['w1']]);
+    expect(world.swarm.services.map(({ Spec }) => Spec.Name)).toEqual(['shop_db']);
+    expect(Object.keys(world.listVolumes('w1'))).toEqual(['shop_db', 'shop_db_before_g1']);
   });
 
   it('runs a drill that leaves nothing on any node', async () => {

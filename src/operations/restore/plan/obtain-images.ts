@@ -20,6 +20,8 @@ export async function obtainArchivedImages(
   archived: ArchivedImages | undefined,
   signal: AbortSignal,
 ): Promise<void> {
+  // Each node of a Swarm pulls for its own tasks.
+  if (desired.swarm) return;
   const { engine } = ctx.forStack(stack).node;
   const pulled = new Set<string>();
   for (const service of desired.services) {
