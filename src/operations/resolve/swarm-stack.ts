@@ -36,12 +36,6 @@ export async function translateForSwarm(
   { salt, secretValues }: Required<Pick<ProjectContext, 'salt' | 'secretValues'>>,
 ): Promise<{ readonly desired: Desired; readonly swarm: SwarmModel }> {
   const { sources } = resolution;
-  for (const { volume } of desired.owners)
-    resolution.block({
-      code: 'SWARM_KEY_UNSUPPORTED',
-      summary: `the app sets the owner of volume ${volume}, but Swarm creates a volume only when it starts a task`,
-      help: 'remove the mode and owner from the mount and set them in the image, or use `runtime: compose`',
-    });
   const escaped: ComposeJson = JSON.parse(model.text);
   const { files, contents, ...resolved } = await resolveSwarmFiles(resolution, {
     project: escaped,

@@ -234,11 +234,12 @@ describe('a restore', () => {
   });
 
   it('runs a first boot on the node of the staged data, and removes it again', async () => {
-    const world = await deployShop(undefined, 'hooks: { pre_restore: [{ wait-healthy: { service: db } }] }\n');
+    const world = await deployShop(undefined, 'hooks: { pre_restore: [{ wait-healthy: [db] }] }\n');
     const archive = await world.backUp();
     const boots: (readonly string[])[] = [];
     world.process.onMutation = (call) => {
-      if (call === 'swarm.updateService' && world.swarm.services.length > 1) boots.push(world.listHosts('shop-boot1_db'));
+      if (call === 'swarm.updateService' && world.swarm.services.length > 1)
+        boots.push(world.listHosts('shop-boot1_db'));
     };
     await world.execute({ kind: 'Restore', stack: 'shop', archive, safety: 'none' });
     expect(boots).toEqual([['w1']]);
