@@ -72,6 +72,8 @@ async function findRenames(
 /** Never throws: a folder that cannot be inspected stops its own stack only. */
 export async function findConflictFault(deps: Dependencies, subject: ResolvedStack): Promise<Fault | null> {
   const { name } = subject.stack;
+  // Nothing is written for a Swarm stack, and the manager's disk says nothing about the nodes that run its tasks.
+  if (subject.resolved.desired.swarm) return null;
   try {
     return toConflictFault(name, await findConflicts(deps, subject)) ?? (await findControllerOnlyMount(deps, subject));
   } catch (error) {

@@ -310,7 +310,7 @@ export class StackEvaluator {
     const mounted = desired.services.flatMap((service) =>
       service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
     );
-    if (mounted.length === 0) return [];
+    if (mounted.length === 0 || !this.#node.runtime(subject.stack.runtime).usesProjectFolder) return [];
     const { files, settings, store, state } = this.#deps;
     const current = await files.edited({
       directory: getTreeDir(settings.stateDir, stack),

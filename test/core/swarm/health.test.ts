@@ -22,7 +22,15 @@ function assess(tasks: SwarmTask[], now: number, UpdateStatus: SwarmService['Upd
   const Spec = { Name: 'shop_web', TaskTemplate: template('web:2') };
   const service = { ID: 'web', Version: { Index: 9 }, CreatedAt: at(0), UpdatedAt: at(0), Spec, UpdateStatus };
   const nodes = [{ ID: 'node', Spec: { Role: 'worker', Availability: 'active' }, Status: { State: 'ready' } }];
-  const swarm: ObservedSwarm = { clusterId: '', services: [service], tasks, nodes, networks: [], configs: [], secrets: [] };
+  const swarm: ObservedSwarm = {
+    clusterId: '',
+    services: [service],
+    tasks,
+    nodes,
+    networks: [],
+    configs: [],
+    secrets: [],
+  };
   const sent = sentAfter === undefined ? undefined : { id: 'web', version: 5, statusStartedAt: sentAfter };
   return assessService({ swarm, service, key: 'web', oneShot: null, nowMs: now * 1000, sent }).state;
 }

@@ -1,5 +1,5 @@
 // Plans and deploys of a Swarm stack change only what differs, and succeed only once the tasks are up.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { NAMESPACE_LABEL } from '../../../src/core/swarm/objects.ts';
 import { checkRegistry } from '../../../src/operations/images/check-registry.ts';
 import { CRASHING, SwarmFixture, WEB } from './swarm-fixture.ts';
@@ -61,6 +61,14 @@ describe('the plan', () => {
     await deploy({ web: { ...web, deploy: { replicas: 2 } } });
     expect(shop.listTaskIds('web')).toEqual([task, expect.any(String)]);
   });
+});
+
+it('leaves the manager’s disk alone, and lets the nodes check their bind mounts', async () => {
+  const getSides = vi.fn();
+  Object.assign(shop.sim.hostFiles, { getSides });
+  await deploy({ web: { ...WEB, volumes: ['/srv/media:/media'] } });
+  expect(getSides).not.toHaveBeenCalled();
+  expect(shop.sim.deps.store.written('shop')).toEqual({});
 });
 
 describe('ownership', () => {
