@@ -87,6 +87,28 @@ it.each([
   expect(shop.listCalls()).toEqual(calls);
 });
 
+it('shows why a task is pending while the deploy still waits', async () => {
+  shop.declare({ web: { ...WEB, deploy: { placement: { constraints: ['node.labels.disk == ssd'] } } } });
+  await shop.start();
+  await shop.wait(3_000);
+  expect(shop.readReady('shop')).toMatchObject({
+    reason: 'Progressing',
+    message: expect.stringContaining('no suitable node'),
+  });
+  shop.swarm.addNode('fast', { labels: { disk: 'ssd' } });
+  await shop.until({ shop: READY });
+});
+
+it('redacts the error of a task', async () => {
+  shop.sim.deps.hide('hunter2');
+  shop.world.setBehaviour('shop/web', { kind: 'refuse', message: 'cannot run hunter2' });
+  shop.declare({ web: WEB });
+  await shop.start();
+  await shop.until({ shop: 'False CrashLoop' });
+  expect(shop.readReady('shop')?.message).toContain('cannot run [redacted]');
+  expect(JSON.stringify(shop.sim.deps.store.conditions('shop'))).not.toContain('hunter2');
+});
+
 it('does not count the tasks of a dead node, and is Ready again without a deploy', async () => {
   await start({ agent: { ...WEB, deploy: { mode: 'global' } }, web: { ...WEB, deploy: { replicas: 3 } } });
   shop.swarm.setNodeState('worker1', 'down');

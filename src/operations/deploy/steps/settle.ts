@@ -8,6 +8,7 @@ import type { Step } from '../../../engine/step.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { StackRuntime } from '../../runtime/stack-runtime.ts';
 import { createSupersededFault, type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { createWaitReporter } from '../report-waiting.ts';
 
 export const settledKey = planKey<Health>('settled');
 
@@ -37,7 +38,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
       let deadline = clock.nowMs() + timeoutMs;
       let progress = 0;
-      const noted = new Set<string>();
+      const reportWaiting = createWaitReporter(run.deps, payload.stack, (line) => ctx.note(line));
       let healthySinceMs: number | null = null;
       let samples = 0;
       const intervalMs = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
@@ -53,12 +54,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
           progress = health.progress ?? 0;
           deadline = now + timeoutMs;
         }
-        // A task that Swarm cannot place may wait for the whole timeout, so its reason is shown at once.
-        for (const { taskId, message } of health.problems)
-          if (taskId && !noted.has(message)) {
-            noted.add(message);
-            ctx.note(run.deps.redact(message));
-          }
+        reportWaiting(health.problems);
         if (health.state === 'healthy') {
           healthySinceMs ??= now;
           samples++;

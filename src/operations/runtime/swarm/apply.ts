@@ -95,7 +95,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
 }
 
 /** Swarm may have halted an update of this deploy after a crash or a timeout, so that nothing has reported it yet. */
-function assertNotHalted({ store }: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
+function assertNotHalted({ store, redact }: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
   const attempt = store.attempt(stack.name);
   if (!isAttemptOf(attempt, stack)) return;
   for (const { id, service: key, cause } of stack.diff.changes) {
@@ -104,7 +104,7 @@ function assertNotHalted({ store }: Dependencies, stack: EvaluatedStack, observe
     if (!service || !hasStatusOf(service, sent)) continue;
     if (!isRolledBack(service, sent) && !(isPaused(service) && cause === 'update-paused')) continue;
     const code = isRolledBack(service, sent) ? 'UPDATE_ROLLED_BACK' : 'UPDATE_PAUSED';
-    throw new Fault(code, describeHalt(observed, service, key, code).message, { data: { service: key } });
+    throw new Fault(code, redact(describeHalt(observed, service, key, code).message), { data: { service: key } });
   }
 }
 

@@ -29,14 +29,20 @@ export class SwarmRuntime implements StackRuntime {
   }
 
   compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
-    const { store, state } = this.#deps;
+    const { store, state, redact } = this.#deps;
     const { desired, images } = input;
     const swarm = requireSwarm(input.index.observed);
     const attempt = store.attempt(desired.stack);
     const sent = hasSameTarget(attempt, desired.digest, images?.updates ?? {}) ? attempt?.sentUpdates : undefined;
+    const diff = diffSwarmStack(input, swarm, state.controller.salt.get() ?? '');
+    const health = assessSwarmHealth(input, swarm, sent);
+    // A task's error may quote its command.
     return {
-      diff: diffSwarmStack(input, swarm, state.controller.salt.get() ?? ''),
-      health: assessSwarmHealth(input, swarm, sent),
+      diff: { ...diff, changes: diff.changes.map((change) => ({ ...change, detail: redact(change.detail) })) },
+      health: {
+        ...health,
+        problems: health.problems.map((problem) => ({ ...problem, message: redact(problem.message) })),
+      },
     };
   }
 
