@@ -234,7 +234,7 @@ describe('a restore', () => {
   });
 
   it('runs a first boot on the node of the staged data, and removes it again', async () => {
-    const world = await deployShop(undefined, 'hooks: { pre_restore: [{ wait-healthy: [db] }] }\n');
+    const world = await deployShop(undefined, 'hooks: { pre_restore: [{ scale: { db: 0 } }] }\n');
     const archive = await world.backUp();
     const boots: (readonly string[])[] = [];
     world.process.onMutation = (call) => {
