@@ -54,7 +54,11 @@ export async function resolvePurgeVolumes(
   const orphaned = new Set(
     listOrphanedVolumes(deps).flatMap((orphan) => (orphan.stack === stack ? [orphan.volume] : [])),
   );
-  const isCompose = deps.store.applied(stack) !== null && !isSwarmStack(ctx, stack);
+  // A pruned stack has no record of its runtime, so its volumes tell.
+  const isCompose = deps.store.applied(stack)
+    ? !isSwarmStack(ctx, stack)
+    : observed.volumes.some(({ project }) => project === getProjectName(stack)) &&
+      !listOrphanedVolumes(deps).some((orphan) => orphan.stack === stack && orphan.swarmNodes);
   const cluster = isCompose ? null : await findClusterVolumes(ctx.forStack(stack), getProjectName(stack), signal);
   const unsearched = cluster?.unsearched.join(', ') ?? '';
   const inCluster = (cluster?.volumes ?? []).map(({ holder, ...volume }) => ({ ...volume, node: holder.node.name }));
