@@ -89,7 +89,7 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
     await updateService(swarm, live, edit, signal);
   }
   for (const [change, spec] of creations) {
-    beginChange(change);
+    if (change.repair !== 'recreate') beginChange(change);
     await swarm.createService(spec, signal);
   }
 }
