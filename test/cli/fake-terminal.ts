@@ -23,6 +23,8 @@ export interface TerminalOptions {
   readonly redact?: (text: string) => string;
   readonly stop?: AbortSignal;
   readonly bundled?: Readonly<Record<string, string>>;
+  /** Opens a real installation in place of the simulator. */
+  readonly installation?: Pick<CliOptions, 'open' | 'hasNodes'>;
   readonly clone?: CliOptions['clone'];
   readonly connectForge?: CliOptions['connectForge'];
 }
@@ -71,6 +73,7 @@ export async function windlass(
       return { app: new App(sim.deps), close: async () => {} };
     },
     hasNodes: async () => Object.keys(sim?.deps.settings.nodes ?? {}).length > 1,
+    ...options.installation,
     bundled: async () => options.bundled ?? {},
     ...(options.clone ? { clone: options.clone } : {}),
     connectForge: options.connectForge,

@@ -180,7 +180,8 @@ export function runRuntimeContract({ runtime, stack, node, getHarness }: Contrac
     const { digest } = await read<{ digest: string }>('prune');
     expect(await getHarness().listResources()).not.toEqual([]);
     await run('prune', '--confirm', digest);
-    expect(await getHarness().listResources()).toEqual([]);
+    // Swarm's nodes delete the containers of ended tasks in the background.
+    await expect.poll(() => getHarness().listResources(), { timeout: 60_000, interval: 500 }).toEqual([]);
     expect(await run('prune')).toContain(`volume ${stack}_data`);
   });
 }
