@@ -3,7 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { LOCAL_NODE, type Placement } from '../core/state/placement.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
-import type { Payloads } from '../ports/payloads.ts';
+import type { NodePorts } from '../ports/node.ts';
 import { ArchiveSource } from './archive/archive-source.ts';
 import type { Dependencies } from './dependencies.ts';
 import { fenceDependencies } from './fenced-ports.ts';
@@ -23,7 +23,7 @@ interface SharedServices {
   readonly reader: FleetReader;
   readonly contexts: Map<string, OperationContext>;
   createArchive: CreateArchive | null;
-  /** The context from which `withPayloads` derived these. */
+  /** The context from which `withPorts` derived these. */
   readonly unrouted?: OperationContext;
 }
 
@@ -38,7 +38,7 @@ export class OperationContext {
   readonly observer: EngineObserver;
   readonly #shared: SharedServices;
 
-  /** `shared` is passed only by `forNode` and `withPayloads`. */
+  /** `shared` is passed only by `forNode` and `withPorts`. */
   constructor(unfenced: Dependencies, shared?: SharedServices) {
     const fenced = fenceDependencies(unfenced);
     const deps = shared ? fenced : withRestoredStacks(fenced);
@@ -76,10 +76,10 @@ export class OperationContext {
     return new OperationContext({ ...this.deps, ...ports, node }, this.#shared);
   }
 
-  /** Returns a context of this node that reaches volumes through `payloads`, which may act on other nodes. */
-  withPayloads(payloads: Payloads): OperationContext {
+  /** Returns a context of this node with other ports, such as payloads that act on other nodes. */
+  withPorts(ports: Partial<NodePorts>): OperationContext {
     const shared = { ...this.#shared, contexts: new Map(), unrouted: this.unrouted };
-    return new OperationContext({ ...this.deps, payloads }, shared);
+    return new OperationContext({ ...this.deps, ...ports }, shared);
   }
 
   /** The context of this node whose payloads act on the node itself. */

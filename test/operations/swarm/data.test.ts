@@ -182,8 +182,10 @@ describe('a restore', () => {
     },
   );
 
-  it('returns to the previous data if the restored service fails', async () => {
-    const { world, request } = await archiveShop();
+  it.each([pinTo('w1'), ON_A_WORKER])('returns to the previous data and node if the service %s fails', async (db) => {
+    const { world, request } = await archiveShop({ db });
+    const constraints = listConstraints(world.swarm.service('shop_db').Spec);
+    world.swarm.nodes.reverse();
     let renames = 0;
     world.process.onMutation = (call) => {
       if (call !== 'payloads.renameData') return;
@@ -192,6 +194,7 @@ describe('a restore', () => {
     await faultOf(world.execute(request));
     expect(world.ctx.deps.state.request.restores.get('r1')?.phase).toBe('failed');
     expect(world.listVolumes('w1')).toEqual({ shop_db: 'new' });
+    expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(constraints);
     expect(world.listHosts('shop_db')).toEqual(['w1']);
   });
 
@@ -212,10 +215,8 @@ describe('a restore', () => {
     expect((await faultOf(world.sim.run(run))).code).toBe('PLAN_STALE');
   });
 
-  it('waits until the live service is pinned, and then pins the archived one', async () => {
+  it('pins a service that the archive does not pin', async () => {
     const { world, request } = await archiveShop({ db: ON_A_WORKER });
-    expect(await world.plan(request)).toMatchObject({ kind: 'wait', code: 'VOLUME_AMBIGUOUS' });
-    await world.deploy(declareShop({ db: pinTo('w1') }));
     world.swarm.nodes.reverse();
     await world.execute(request);
     expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(['node.id==node-w1']);

@@ -52,7 +52,7 @@ export async function openSwarmBackup(
       ? { name, driver: 'local', driverOpts: { type: 'tmpfs' }, labels: {}, mountpoint: '', createdAt: '' }
       : routed.inspectVolume(name, signal);
   return {
-    ctx: ctx.withPayloads({ ...routed, inspectVolume }),
+    ctx: ctx.withPorts({ payloads: { ...routed, inspectVolume } }),
     async checkSources(sources, isSafety, note) {
       for (const name of listNames(sources)) {
         const { swarmNode, isShared } = requireLocation(located, name);

@@ -12,6 +12,7 @@ import { listDeclaredConstraints, mountsVolume } from '../../../../core/swarm/vo
 import type { RestorePlan, VolumeNode } from '../../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../../context.ts';
 import { hasEnded, isHelperContainer, listVolumeUsers, SERVICE_ID_LABEL } from './cluster-volumes.ts';
+import { keepServicesOnNode } from './keep-on-node.ts';
 import { routePayloads } from './routed-payloads.ts';
 import { stopServices } from './stop-services.ts';
 
@@ -38,7 +39,10 @@ export function openRestoreContext(parent: OperationContext, plan: Placed): Oper
     return ctx.unrouted.forNode(found.node);
   };
   const holders = plan.volumeNodes.map(({ node }) => ctx.unrouted.forNode(node));
-  return ctx.withPayloads(routePayloads(findHolder, holders));
+  return ctx.withPorts({
+    payloads: routePayloads(findHolder, holders),
+    swarm: keepServicesOnNode(ctx.deps, (name) => findVolumeNode(plan, name)?.swarmNodeId),
+  });
 }
 
 /** Throws if a node of the plan does not answer, or is no longer the member of the cluster that was approved. */

@@ -77,8 +77,8 @@ function findLiveNode({ volumes }: LocatedVolumes, names: readonly string[]): Sw
     const location = volumes.get(name);
     if (location === undefined) continue;
     if (location instanceof Fault) throw location;
-    // The rollback of a failed restore deploys the live revision again, which nothing else would keep on this node.
-    if (!location.isPinned)
+    // The staged copy is a local volume, so even the users of shared storage must stay on one node.
+    if (location.isShared)
       throw refuse(name, 'not-pinned', `no constraint pins its services to ${getHostname(location.swarmNode)}`);
     nodes.add(location.swarmNode);
   }

@@ -1,0 +1,60 @@
+// Starts a service that is not pinned on the node of its data, as the rollback of a restore must. The service has an
+// extra constraint until its tasks are assigned. After a crash that constraint is drift, which the next deploy removes.
+import { findPinnedNode, listConstraints, toNodeConstraint } from '../../../../core/swarm/constraints.ts';
+import type { ServiceSpec } from '../../../../core/swarm/objects.ts';
+import { hasSpecOf } from '../../../../core/swarm/replicas.ts';
+import { listLiveTasks } from '../../../../core/swarm/stack-objects.ts';
+import { withConstraints } from '../../../../core/swarm/stopped.ts';
+import { listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
+import type { Swarm } from '../../../../ports/swarm.ts';
+import type { Dependencies } from '../../../dependencies.ts';
+import { updateService } from '../update-service.ts';
+import { POLL_MS } from './stop-services.ts';
+
+const ASSIGN_TIMEOUT_MS = 2 * 60_000;
+
+/** `findNodeId` returns the Swarm node that holds a volume, if it is known. */
+export function keepServicesOnNode(
+  { swarm, clock }: Pick<Dependencies, 'swarm' | 'clock'>,
+  findNodeId: (volume: string) => string | undefined,
+): Swarm {
+  async function addPin(spec: ServiceSpec, signal: AbortSignal): Promise<ServiceSpec | null> {
+    const [id] = listVolumeMounts(spec.TaskTemplate).flatMap(({ Source }) => findNodeId(Source) ?? []);
+    const isIdle = spec.Mode?.Replicated?.Replicas === 0;
+    if (id === undefined || isIdle || spec.Mode?.Global || spec.Mode?.GlobalJob || spec.Mode?.ReplicatedJob)
+      return null;
+    if (findPinnedNode((await swarm.observe(signal)).nodes, listConstraints(spec))) return null;
+    return withConstraints(spec, [...listConstraints(spec), toNodeConstraint(id)]);
+  }
+
+  /** Leaves the constraint if the tasks find no place. The deploy then reports why. */
+  async function removePin(id: string, spec: ServiceSpec, signal: AbortSignal): Promise<void> {
+    for (const untilMs = clock.nowMs() + ASSIGN_TIMEOUT_MS; clock.nowMs() < untilMs; ) {
+      await clock.sleep(POLL_MS, signal);
+      const observed = await swarm.observe(signal);
+      const service = observed.services.find(({ ID }) => ID === id);
+      if (!service) return;
+      const assigned = listLiveTasks(observed, service).filter((task) => task.NodeID && hasSpecOf(task, service));
+      if (assigned.length >= (service.Spec.Mode?.Replicated?.Replicas ?? 1))
+        return updateService(swarm, service, ({ Spec }) => withConstraints(Spec, listConstraints(spec)), signal);
+    }
+  }
+
+  const overrides: Partial<Swarm> = {
+    async createService(spec, signal) {
+      const pinned = await addPin(spec, signal);
+      const id = await swarm.createService(pinned ?? spec, signal);
+      if (pinned) await removePin(id, spec, signal);
+      return id;
+    },
+    async updateService(service, spec, signal) {
+      const pinned = await addPin(spec, signal);
+      const isUpdated = await swarm.updateService(service, pinned ?? spec, signal);
+      if (isUpdated && pinned) await removePin(service.ID, spec, signal);
+      return isUpdated;
+    },
+  };
+  return new Proxy(swarm, {
+    get: (target, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name),
+  });
+}
