@@ -135,13 +135,13 @@ export const startVault = (path: string): Promise<RunningServer> =>
 export const REGISTRY_PASSWORD = 'a-test-password';
 const REGISTRY_BCRYPT = '$2b$04$pq4zIHgTl6fAf1SBdA6J0ugZ05xjsWoCfvZ6yxX..Y5VjwZoz/cuS';
 
-/** Writes the files `config` and `users`. `seenAs` is the path of the folder for the registry. */
-export function writeRegistryConfig(folder: string, port: number, users: readonly string[], seenAs = folder): void {
+/** Writes the files `config` and `users`. */
+export function writeRegistryConfig(folder: string, port: number, users: readonly string[]): void {
   const config = {
     version: 0.1,
     http: { addr: `127.0.0.1:${port}` },
     storage: { inmemory: {} },
-    auth: { htpasswd: { realm: 'tests', path: join(seenAs, 'users') } },
+    auth: { htpasswd: { realm: 'tests', path: join(folder, 'users') } },
   };
   writeFileSync(join(folder, 'config'), JSON.stringify(config));
   writeFileSync(join(folder, 'users'), users.map((user) => `${user}:${REGISTRY_BCRYPT}\n`).join(''));

@@ -126,6 +126,11 @@ export class Host {
     await this.restoreLink();
   }
 
+  /** For `nsenter --net`, to run a server from the machine's file system on the host's loopback. */
+  get networkNamespace(): string {
+    return `/proc/${this.#initPid}/ns/net`;
+  }
+
   get #initPid(): number {
     const pid = readPidFile(join(this.#folder, 'init.pid'));
     if (pid === null)
