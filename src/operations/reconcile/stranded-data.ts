@@ -70,7 +70,7 @@ async function checkMovedFolder(
 ): Promise<Fault | null> {
   const directory = getTreeDir(settings.stateDir, name);
   const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
-  if (from === to || !isBelow(from, directory)) return null;
+  if (resolved.desired.swarm || from === to || !isBelow(from, directory)) return null;
   const restored = Object.entries(state.stack.generations.get(name)?.folders ?? {})
     .filter(([path]) => `${directory}/${path}`.startsWith(`${from}/`))
     .map(([, path]) => `${directory}/${path}`);
@@ -101,7 +101,8 @@ async function checkReinstalledElsewhere(
   { name, applied, attempt, resolved }: EvaluatedStack,
 ): Promise<Fault | null> {
   const directory = getTreeDir(settings.stateDir, name);
-  if (applied || attempt || !(await files.exists(directory))) return null;
+  // A Swarm stack has no project folder, and must not need the files of a manager that may be down.
+  if (applied || attempt || resolved.desired.swarm || !(await files.exists(directory))) return null;
   const { projectDir } = resolved.desired;
   const query = { directory, written: {}, folder: directory, except: projectDir, limit: MAX_FILES_SEARCHED };
   const leftovers = (await files.listUntracked(query)).map((path) => join(directory, path));
