@@ -1,0 +1,142 @@
+// Runs hooks on a real three-node Swarm: the sequence of the bundled Keycloak app, also across a `kill -9` of the
+// controller, and jobs and commands that must reach a particular node.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { HookRecord } from '../../src/core/status/event.ts';
+import { RemoteFleet } from '../hosts/remote-fleet.ts';
+import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
+
+const SSO = 'wlt-swarm-sso';
+const DB = 'wlt-swarm-sso-db';
+const JOBS = 'wlt-swarm-jobs';
+const SERVERS = `${SSO}_keycloak`;
+const STACK = 'apiVersion: windlass/v1\nkind: Stack\nruntime: swarm\nnode: node1\n';
+const JOB = 'apiVersion: windlass/v1\nkind: Job\n';
+
+let swarm: TestSwarm<'node1' | 'node2' | 'node3'>;
+let fleet: RemoteFleet;
+
+const sql = (statement: string): Promise<string> =>
+  swarm.execInService(`${DB}_postgres`, 'psql', '-qtAX', '-U', 'app', '-d', 'app', '-c', statement);
+const inspectServers = (format: string): Promise<string> =>
+  swarm.manager.docker('service', 'inspect', '--format', format, SERVERS);
+const readReplicas = (): Promise<string> => inspectServers('{{.Spec.Mode.Replicated.Replicas}}');
+const listJobs = (): Promise<string> =>
+  swarm.manager.docker('service', 'ls', '-q', '--filter', 'label=dev.windlass.job');
+
+async function readHooks(stack: string): Promise<readonly HookRecord[]> {
+  const runs = await fleet.readJson<{ hooks?: HookRecord[] }[]>('history', `${stack}@node1`);
+  return runs.toReversed().flatMap(({ hooks = [] }) => hooks);
+}
+
+async function windlass(...args: readonly string[]): Promise<void> {
+  const { code, out, err } = await fleet.windlass(...args);
+  expect(code, out + err).toBe(0);
+}
+
+beforeAll(async () => {
+  const images = ['postgres:15', 'keycloak:1', 'busybox:1'].map((image) => `windlass-test/${image}`);
+  swarm = await startSwarm(['node1', 'node2', 'node3'], { images });
+  fleet = new RemoteFleet({ node1: swarm.manager.getSettings('tls'), node2: swarm.hosts.node2.getSettings('tls') });
+}, 240_000);
+
+afterAll(async () => {
+  await fleet?.dispose();
+  await swarm?.stop();
+}, 120_000);
+
+describe('keycloak on Swarm', { timeout: 240_000 }, () => {
+  const declare = (realm: string) => ({
+    [`stacks/${SSO}.yaml`]: `${STACK}app: keycloak
+vars: { image: "windlass-test/keycloak:1", realm: ${realm} }
+integrate: { database: ${DB} }
+replicas: { keycloak: 1 }
+`,
+  });
+
+  it('creates the realm in post_install and halts because the password matches', async () => {
+    fleet.push({
+      [`stacks/${DB}.yaml`]: `${STACK}app: postgres\nvars: { image: "windlass-test/postgres:15" }\n`,
+      ...declare('main'),
+    });
+    await windlass('apply', '--yes');
+    expect(await readHooks(SSO)).toMatchObject([{ phase: 'post_install', outcome: 'halted' }]);
+    expect(await sql('select name from realm order by name')).toBe('main\nmaster');
+    expect(await swarm.execInService(`${DB}_postgres`, 'stat', '-c', '%a %u:%g', '/dump')).toBe('700 999:999');
+  });
+
+  it('recovers a diverged password although the controller is killed while the server is down', async () => {
+    const password = await sql("select password from account where name = 'admin'");
+    await sql("update account set password = 'diverged' where name = 'admin'");
+    const revision = fleet.push(declare('shop'));
+    fleet.startController();
+    await fleet.waitFor(readReplicas, (replicas) => replicas === '0');
+    await fleet.killController();
+    expect(await readReplicas()).toBe('0');
+
+    fleet.startController();
+    await fleet.waitForReady(revision, `${SSO}@node1`);
+    await fleet.stopController();
+    expect(fleet.log).toMatch(/interrupted post_update/);
+    expect((await readHooks(SSO)).at(-1)).toMatchObject({
+      phase: 'post_update',
+      outcome: 'succeeded',
+      actions: Array(5).fill({ result: 'done' }),
+    });
+    expect(await readReplicas()).toBe('1');
+    expect(await sql('select name, password from account')).toBe(`admin|${password}`);
+    expect(await sql('select name from realm order by name')).toBe('main\nmaster\nshop');
+    expect(fleet.log).not.toContain(password);
+    expect(await listJobs()).toBe('');
+    await windlass('plan', '--detailed-exitcode');
+  });
+});
+
+describe('jobs and commands', { timeout: 240_000 }, () => {
+  it('reach the files, volume and task of a service on a worker, from before the first install', async () => {
+    fleet.push({
+      [`stacks/${JOBS}/compose.yaml`]: `services:
+  app:
+    image: windlass-test/busybox:1
+    command: [sleep, infinity]
+    init: true
+    configs: [greeting]
+    secrets: [token]
+    volumes: ["data:/data"]
+    deploy: { endpoint_mode: dnsrr, placement: { constraints: ["node.hostname == node2"] } }
+configs: { greeting: { file: ./greeting } }
+secrets: { token: { file: ./token } }
+volumes: { data: {} }
+`,
+      [`stacks/${JOBS}/greeting`]: 'hello\n',
+      [`stacks/${JOBS}/token`]: 'a token\n',
+      [`stacks/${JOBS}/stack.yaml`]: `${STACK}hooks:
+  pre_install: [{ job: seed }]
+  post_install:
+    - wait-healthy: true
+    - job: append
+    - exec: { service: app, command: [sh, -c, "echo exec >>/data/log"] }
+  test: [{ job: slow }]
+`,
+      [`stacks/${JOBS}/seed.job.yaml`]: `${JOB}service: app
+environment: { NODES: "ref+cluster://node-count", LEADER: "ref+cluster://leader-ip" }
+script: cat /greeting /run/secrets/token >/data/log; echo "$NODES $LEADER" >>/data/log
+`,
+      [`stacks/${JOBS}/append.job.yaml`]: `${JOB}image: windlass-test/busybox:1
+volumes: ["data:/mnt"]
+script: echo job >>/mnt/log
+`,
+      [`stacks/${JOBS}/slow.job.yaml`]: `${JOB}service: app\ntimeout: 3s\nscript: sleep 600\n`,
+    });
+    await windlass('apply', '--yes');
+    expect(await swarm.execInService(`${JOBS}_app`, 'cat', '/data/log')).toBe(
+      `hello\na token\n3 ${swarm.manager.link.address}\njob\nexec`,
+    );
+  });
+
+  it('stops and removes a job that times out', async () => {
+    expect((await fleet.windlass('stack', 'test', `${JOBS}@node1`)).code).toBe(1);
+    expect((await readHooks(JOBS)).at(-1)).toMatchObject({ phase: 'test', outcome: 'failed' });
+    expect(await swarm.hosts.node2.docker('ps', '-q', '--filter', 'label=dev.windlass.job')).toBe('');
+    expect(await listJobs()).toBe('');
+  });
+});
