@@ -8,7 +8,7 @@ import { BenchFleet } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
-const RUNS = 5;
+const RUNS = 3;
 const BUDGET_RATIO = 4;
 const COMPOSE_FILE = `services:
   web: &base
@@ -21,23 +21,19 @@ const COMPOSE_FILE = `services:
 `;
 
 function measure(work: () => void): number {
-  return median(
-    Array.from({ length: RUNS }, () => {
-      const startedAt = performance.now();
-      work();
-      return performance.now() - startedAt;
-    }),
-  );
+  const startedAt = performance.now();
+  work();
+  return performance.now() - startedAt;
 }
 
 export async function benchSwarm(size: number): Promise<readonly Row[]> {
   execFileSync(process.execPath, [join(ROOT, 'scripts/build.mjs'), '--prepare'], { stdio: ['ignore', 2, 2] });
-  const swarm = await startSwarm(['node1', 'node2', 'node3'], { images: ['windlass-test/busybox:1'] });
+  const swarm = await startSwarm(['manager'], { images: ['windlass-test/busybox:1'] });
   const fleet = new BenchFleet(0);
   try {
     const names = Array.from({ length: size }, (_, index) => `wlt-bench-${index}`);
     fleet.commit({
-      'fleet.yaml': 'apiVersion: windlass/v1\nkind: Fleet\ndefaults: { runtime: swarm }\n',
+      'fleet.yaml': 'apiVersion: windlass/v1\nkind: Fleet\ndefaults: { runtime: swarm, adopt: true }\n',
       ...Object.fromEntries(names.map((name) => [`stacks/${name}/compose.yaml`, COMPOSE_FILE])),
     });
     const env = {
@@ -53,15 +49,20 @@ export async function benchSwarm(size: number): Promise<readonly Row[]> {
       for (const name of names)
         run('docker', 'stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', fleet.projectFile(name), name);
     };
-    const isRunning = (): boolean =>
-      run('docker', 'service', 'ls', '--format', '{{.Replicas}}') === '1/1\n'.repeat(2 * size);
+    const countRunning = (): number =>
+      run('docker', 'service', 'ls', '--format', '{{.Replicas}}').split('1/1').length - 1;
 
     deployAll();
-    await waitUntil('all services to run', isRunning, 1_000);
-    const peerMs = measure(deployAll);
+    // The engine starts few containers at a time, so the time limit of a wait applies to each step.
+    for (let running = 0; running < 2 * size; running = countRunning())
+      await waitUntil('another service to run', () => countRunning() > running, 2_000);
     windlass('apply', '--yes', '--settle', '200ms');
-    // The exit code makes the benchmark fail unless the plan is empty.
-    const oursMs = measure(() => windlass('plan', '--detailed-exitcode'));
+    // The two alternate, so that other load affects both. The exit code fails the benchmark unless the plan is empty.
+    const runs = Array.from({ length: RUNS }, () => ({
+      oursMs: measure(() => windlass('plan', '--detailed-exitcode')),
+      peerMs: measure(deployAll),
+    }));
+    const [oursMs, peerMs] = [median(runs.map((times) => times.oursMs)), median(runs.map((times) => times.peerMs))];
     return [
       {
         bench: 'swarm-noop-plan',
@@ -71,7 +72,7 @@ export async function benchSwarm(size: number): Promise<readonly Row[]> {
         peerMs: round(peerMs),
         ratio: round(peerMs / oursMs),
         budgetMs: round(peerMs / BUDGET_RATIO),
-        note: `whole processes, three nodes; median of ${RUNS}; load average ${round(loadavg()[0] ?? 0)}`,
+        note: `whole processes, one manager; median of ${RUNS}; load average ${round(loadavg()[0] ?? 0)}`,
       },
     ];
   } finally {
