@@ -4,7 +4,7 @@ export interface OrphanedVolume {
   readonly volume: string;
   readonly stack: string;
   readonly sinceMs: number;
-  /** For a Swarm stack, the host names of the nodes whose tasks used it last. Empty if that is unknown. */
+  /** For a Swarm stack, the host names of the nodes whose tasks used it last, or that may have if it had no tasks. */
   readonly swarmNodes?: readonly string[];
 }
 
