@@ -7,7 +7,7 @@ export type Notes = Readonly<Record<string, string | readonly [description: stri
 const UNSUPPORTED = 'not supported by this version; ignored with a warning';
 const FREE_TEXT = 'free text';
 const HOOKS = 'a map of [phases](#hook-actions) to lists of actions';
-const NODE = 'the target node; only `local` is supported';
+const NODE = 'the target node; for a Swarm stack, a manager';
 
 const under = (parent: string, notes: Notes): Notes => Object.fromEntries(Object.entries(notes).map(([key, note]) => [`${parent}.${key}`, note]));
 
@@ -19,7 +19,7 @@ const WINDOW: Notes = {
 
 const STACK_SETTINGS: Notes = {
   node: [NODE, 'local'],
-  runtime: 'only `compose` is supported',
+  runtime: 'whether the stack runs as a Compose project or on [Swarm](../swarm.md)',
   drift: 'whether the controller repairs, reports or ignores drift',
   healStoppedAfter: ['how long the controller leaves a deliberately stopped or paused container alone', '0s'],
   onFailure: 'whether a failed deploy stays in place or is rolled back',
