@@ -177,6 +177,8 @@ export class RestoreWorld {
   readonly disks: Record<'volumes' | 'folders', Disk | null> = { volumes: null, folders: null };
   /** Additional disks by mount point. The longest matching path wins. */
   readonly mounted = new Map<string, Disk>();
+  /** By the volume's record in its engine. */
+  readonly driverOpts = new WeakMap<object, Record<string, string>>();
 
   vault(): Vault {
     const { secrets, policies } = this;
@@ -214,7 +216,8 @@ export class RestoreWorld {
     const inspectVolume = async (name: string): Promise<VolumeFacts | null> => {
       const found = engine.volumes.get(name);
       if (!found) return null;
-      return { name, driver: 'local', driverOpts: {}, labels: found.labels, mountpoint: `/v/${name}`, createdAt: '1' };
+      const driverOpts = this.driverOpts.get(found) ?? {};
+      return { name, driver: 'local', driverOpts, labels: found.labels, mountpoint: `/v/${name}`, createdAt: '1' };
     };
     const make = async (target: PayloadTarget): Promise<string> => {
       if (target.kind === 'folder') {

@@ -6,6 +6,8 @@ export type SpecFields = ReadonlyMap<string, string>;
 
 /** The project folder of the Windlass that last sent the service. It shows ownership after the state is lost. */
 export const OWNER_LABEL = 'dev.windlass.project-dir';
+/** The Swarm node on which a service with a local volume ran before it was scaled to 0. */
+export const DATA_NODE_LABEL = 'dev.windlass.data-node';
 export const IMAGE_LABEL = 'com.docker.stack.image';
 
 const CONTAINER = 'TaskTemplate.ContainerSpec';
@@ -39,7 +41,7 @@ const NAMES: Readonly<Record<string, string>> = {
 /** Fields that the cluster or the Docker CLI maintains, or that the engine does not store. */
 const IGNORED =
   /^(?:Name|Mode|TaskTemplate\.(?:ForceUpdate|Placement\.Platforms|Networks\.Target))$|\.(?:ConfigID|SecretID|Consistency|Mounts\.Target|File\.Name|Ulimits\.Name)$/;
-const IGNORED_LABELS: ReadonlySet<string> = new Set([NAMESPACE_LABEL, IMAGE_LABEL, OWNER_LABEL]);
+const IGNORED_LABELS: ReadonlySet<string> = new Set([NAMESPACE_LABEL, IMAGE_LABEL, OWNER_LABEL, DATA_NODE_LABEL]);
 /** Objects whose keys are the user's. */
 const USER_KEYS = /(?:^|\.)(?:Labels|Sysctls|DriverOpts|LogDriver\.Options|DriverConfig\.Options)$/;
 const UNORDERED = /\.(?:Aliases|CapabilityAdd|CapabilityDrop)$/;

@@ -2,6 +2,7 @@
 // service ran, so a crash between the two loses nothing.
 import { listConstraints } from './constraints.ts';
 import type { ServiceSpec } from './objects.ts';
+import { DATA_NODE_LABEL } from './spec-fields.ts';
 
 /** The replica count that the service had when it was stopped. */
 const STOPPED_LABEL = 'dev.windlass.stopped-replicas';
@@ -14,6 +15,16 @@ export function withConstraints(spec: ServiceSpec, constraints: readonly string[
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } };
 }
 
+/** The label of a running service is outdated: the service was started without Windlass. */
+export const getDataNodeId = (spec: ServiceSpec): string | undefined =>
+  spec.Mode?.Replicated?.Replicas === 0 ? spec.Labels?.[DATA_NODE_LABEL] : undefined;
+
+export function withDataNode(spec: ServiceSpec, swarmNodeId: string | undefined): ServiceSpec {
+  const { [DATA_NODE_LABEL]: before, ...Labels } = spec.Labels ?? {};
+  if (before === swarmNodeId) return spec;
+  return { ...spec, Labels: swarmNodeId === undefined ? Labels : { ...Labels, [DATA_NODE_LABEL]: swarmNodeId } };
+}
+
 export const isStoppedSpec = (spec: ServiceSpec): boolean =>
   spec.Mode?.Global ? listConstraints(spec).includes(NO_NODE) : spec.Mode?.Replicated?.Replicas === 0;
 
@@ -22,7 +33,10 @@ export function toStoppedSpec(spec: ServiceSpec): ServiceSpec | null {
   if (isStoppedSpec(spec)) return null;
   if (spec.Mode?.Global) return withConstraints(spec, [...listConstraints(spec), NO_NODE]);
   if (!spec.Mode?.Replicated) return null;
-  const Labels = { ...spec.Labels, [STOPPED_LABEL]: String(spec.Mode.Replicated.Replicas ?? 1) };
+  const Labels = {
+    ...withDataNode(spec, undefined).Labels,
+    [STOPPED_LABEL]: String(spec.Mode.Replicated.Replicas ?? 1),
+  };
   return { ...spec, Labels, Mode: { Replicated: { Replicas: 0 } } };
 }
 

@@ -3,12 +3,15 @@
 import { Fault } from '../fault.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
 import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
-import { toStartedSpec } from './stopped.ts';
+import { getDataNodeId, toStartedSpec } from './stopped.ts';
 
 const ENDED_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'orphaned', 'remove']);
 const NETWORK_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/;
 
 export const hasTaskEnded = ({ Status }: SwarmTask): boolean => ENDED_STATES.has(Status.State);
+
+export const isSchedulable = ({ Spec, Status }: SwarmNode): boolean =>
+  Status.State === 'ready' && Spec.Availability === 'active';
 
 export const listVolumeMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount & { readonly Source: string })[] =>
   (ContainerSpec?.Mounts ?? []).flatMap((mount) =>
@@ -18,13 +21,26 @@ export const listVolumeMounts = ({ ContainerSpec }: TaskSpec): readonly (Mount &
 export const mountsVolume = (spec: TaskSpec, name: string): boolean =>
   listVolumeMounts(spec).some(({ Source }) => Source === name);
 
+interface DriverConfig {
+  readonly Name?: string;
+  readonly Options?: Readonly<Record<string, string>>;
+}
+
+const getDriverConfig = ({ VolumeOptions }: Mount): DriverConfig =>
+  (VolumeOptions as { readonly DriverConfig?: DriverConfig } | undefined)?.DriverConfig ?? {};
+
+/** Swarm applies the driver options of a mount only if the node has no volume of that name yet. */
+export function isDeclaredShare(mount: Mount, driverOpts: Readonly<Record<string, string>>): boolean {
+  const describe = ({ device, o = '' }: Readonly<Record<string, string>> = {}): string =>
+    `${device} ${/(?:^|,)addr=([^,]*)/.exec(o)?.[1]}`;
+  return describe(getDriverConfig(mount).Options) === describe(driverOpts);
+}
+
 /** A `shared` volume has the same data on every node. A `plugin` may or may not. */
-export function classifyVolume({ VolumeOptions }: Mount): 'local' | 'shared' | 'tmpfs' | 'plugin' {
-  const { DriverConfig } = (VolumeOptions ?? {}) as {
-    readonly DriverConfig?: { readonly Name?: string; readonly Options?: Readonly<Record<string, string>> };
-  };
-  if ((DriverConfig?.Name || 'local') !== 'local') return 'plugin';
-  const type = DriverConfig?.Options?.['type'] ?? '';
+export function classifyVolume(mount: Mount): 'local' | 'shared' | 'tmpfs' | 'plugin' {
+  const { Name, Options } = getDriverConfig(mount);
+  if ((Name || 'local') !== 'local') return 'plugin';
+  const type = Options?.['type'] ?? '';
   return type === 'tmpfs' ? 'tmpfs' : NETWORK_FILE_SYSTEMS.test(type) ? 'shared' : 'local';
 }
 
@@ -38,6 +54,8 @@ export interface VolumeUse {
   readonly users: readonly { readonly ID?: string; readonly Spec: ServiceSpec }[];
   /** What each node has under this name, by node ID. A node that could not be asked has no entry. */
   readonly copies: ReadonlyMap<string, 'missing' | 'empty' | 'filled'>;
+  /** The driver options of each copy, by node ID. */
+  readonly driverOpts?: ReadonlyMap<string, Readonly<Record<string, string>>>;
 }
 
 export interface VolumePlacement {
@@ -55,7 +73,7 @@ const ambiguous = (volume: string, cause: string, why: string): Fault =>
 
 /** Returns VOLUME_AMBIGUOUS instead of a guess. */
 export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlacement | Fault {
-  const { name, users, copies } = use;
+  const { name, users, copies, driverOpts } = use;
   const findNodes = (tasks: readonly SwarmTask[]): readonly SwarmNode[] =>
     swarm.nodes.filter(({ ID }) => tasks.some(({ NodeID }) => NodeID === ID));
   const tasks = swarm.tasks.filter(
@@ -63,12 +81,22 @@ export function placeVolume(swarm: ObservedSwarm, use: VolumeUse): VolumePlaceme
   );
   const running = findNodes(tasks.filter((task) => task.DesiredState === 'running' && !hasTaskEnded(task)));
   const pins = users.map(({ Spec }) => findPinnedNode(swarm.nodes, listDeclaredConstraints(Spec)));
-  const known = [...new Set([...running, ...pins.filter((node) => node !== null)])];
+  const stopped = swarm.nodes.filter(({ ID }) =>
+    users.some(({ Spec }, index) => pins[index] === null && getDataNodeId(Spec) === ID),
+  );
+  const known = [...new Set([...running, ...stopped, ...pins.filter((node) => node !== null)])];
   const isPinned = known.length === 1 && !pins.includes(null);
   const mounts = users.flatMap(({ Spec }) => listVolumeMounts(Spec.TaskTemplate)).filter((m) => m.Source === name);
   if (!isPinned && mounts.every((mount) => classifyVolume(mount) === 'shared')) {
     const hasVolume = ({ ID }: SwarmNode): boolean => (copies.get(ID) ?? 'missing') !== 'missing';
-    const swarmNode = [...known, ...swarm.nodes].find(hasVolume) ?? known[0];
+    const hasShare = (node: SwarmNode): boolean =>
+      hasVolume(node) && mounts.every((mount) => isDeclaredShare(mount, driverOpts?.get(node.ID) ?? {}));
+    const outdated = known.filter((node) => hasVolume(node) && !hasShare(node));
+    if (outdated.length > 0) {
+      const why = `on ${formatNodes(outdated)} it was created with other options, and is not the declared share`;
+      return ambiguous(name, 'left-behind', why);
+    }
+    const swarmNode = [...known, ...swarm.nodes].find(hasShare) ?? known[0];
     if (swarmNode) return { swarmNode, isPinned, isShared: true };
   }
   const unpinned = users.filter((_, index) => pins[index] === null).map(({ Spec }) => Spec);

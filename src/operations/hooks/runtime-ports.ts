@@ -6,6 +6,7 @@ import { createSwarmHookPorts } from '../../hooks/swarm/ports.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import type { OperationContext } from '../context.ts';
 import { findNodeContext } from '../runtime/swarm/cluster-nodes.ts';
+import { returnServicesToNode } from '../runtime/swarm/data/return-to-node.ts';
 import { createHookService, placeJob } from './swarm-services.ts';
 
 export function createRuntimePorts(
@@ -14,11 +15,11 @@ export function createRuntimePorts(
   http: HookAdapters['http'],
   stack: HookStack,
 ): HookPorts {
-  const { engine, jobs, swarm, clock } = ctx.deps;
+  const { engine, jobs, clock } = ctx.deps;
   if (runtime !== 'swarm') return createHookPorts({ engine, jobs, http }, stack);
   return createSwarmHookPorts(
     {
-      swarm,
+      swarm: returnServicesToNode(ctx.deps),
       clock,
       http,
       createService: (spec, desired, model, signal) => createHookService(ctx, spec, desired, model, signal),

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
+import { validateBackupGlobs } from '../../../src/operations/backup/data-locations.ts';
 import { unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
+import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
 import { computeOperationDigest, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
@@ -133,6 +136,82 @@ describe('a backup', () => {
     const world = await deployShop({ db: pinTo('w1'), cache: '{ mode: global }' }, settings);
     expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
   });
+});
+
+describe('a service that is not pinned', () => {
+  async function deployUnpinned(settings = '') {
+    const world = await deployShop({ db: ON_A_WORKER }, settings);
+    // The scheduler now prefers w2.
+    world.swarm.nodes.reverse();
+    return world;
+  }
+  const act = (world: SwarmDataWorld, action: 'start' | 'stop') =>
+    world.sim.run(runLifecycleAction(world.ctx, 'shop', action, never));
+
+  it('is backed up while it is stopped, and starts on the node of its data', async () => {
+    const world = await deployUnpinned();
+    const { Labels } = world.swarm.service('shop_db').Spec;
+    await act(world, 'stop');
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
+    await act(world, 'start');
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    expect(world.swarm.service('shop_db').Spec.Labels).toEqual(Labels);
+    expect(listConstraints(world.swarm.service('shop_db').Spec)).toEqual(['node.role==worker']);
+  });
+
+  it('stays stopped while that node is down', async () => {
+    const world = await deployUnpinned();
+    await act(world, 'stop');
+    world.swarm.setNodeState('w1', 'down');
+    expect(await faultOf(act(world, 'start'))).toMatchObject({ code: 'VOLUME_AMBIGUOUS', data: { cause: 'no-node' } });
+    expect(world.listHosts('shop_db')).toEqual([]);
+  });
+
+  it('returns to that node after hooks have scaled it to 0', async () => {
+    const hooks = 'hooks: { pre_backup: [{ scale: { db: 0 } }], post_backup: [{ scale: { db: 1 } }] }\n';
+    const world = await deployUnpinned(hooks);
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
+  it('returns to that node after git has scaled it to 0, unless git selects another', async () => {
+    const world = await deployUnpinned();
+    const stopped = declareShop({ db: ON_A_WORKER.replace('{', '{ replicas: 0,') });
+    await world.deploy(stopped);
+    await world.deploy(declareShop({ db: ON_A_WORKER }));
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+    await world.deploy(stopped);
+    await world.deploy(declareShop({ db: pinTo('w2') }));
+    expect(world.listHosts('shop_db')).toEqual(['w2']);
+  });
+});
+
+it('reads an NFS volume only through a node whose volume points to the share', async () => {
+  const share = { type: 'nfs', o: 'addr=nas', device: ':/shop' };
+  const files = declareShop({ db: ON_A_WORKER });
+  const compose = files['shop/compose.yaml']!.replace('db: {}', `db: { driver_opts: ${JSON.stringify(share)} }`);
+  const world = createWorld(['w2']);
+  await world.deploy({ ...files, 'shop/compose.yaml': compose });
+  world.fill('sim', 'shop_db', 'from before the move to NFS');
+  await expectRefusal(world, 'SWARM_NODE_UNKNOWN', { swarmNode: 'w1' });
+  world.fill('w2', 'shop_db', 'shared');
+  world.driverOpts.set(world.node(CONFIGURED.w2).world.engine.volumes.get('shop_db')!, share);
+  expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'shared' });
+});
+
+it('reports `backup.hostPaths` at its position', async () => {
+  const world = createWorld();
+  const files = declareShop({ db: pinTo('w1') }, 'backup: { hostPaths: [/srv/shop] }\n');
+  const compose = files['shop/compose.yaml']!.replace('"db:/data"', '"db:/data", "/srv/shop:/srv"');
+  await world.deploy({ ...files, 'shop/compose.yaml': compose });
+  const { stack, snapshot, resolved } = await loadDeployedSubject(
+    world.ctx,
+    world.ctx.deps.store.applied('shop')!,
+    never,
+  );
+  expect(await validateBackupGlobs(world.ctx.deps, stack, snapshot, resolved)).toMatchObject([
+    { code: 'SWARM_KEY_UNSUPPORTED', place: { file: 'shop/stack.yaml', line: 4 } },
+  ]);
 });
 
 describe('a restore', () => {

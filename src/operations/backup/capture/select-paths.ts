@@ -150,7 +150,8 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   if (isOnHost && !isListed) {
     const detail = `${hostPath}, mounted by ${listServices(mounts).join(', ')}, is outside the project`;
     const help = `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml, or ${exclusion}`;
-    return leaveOut(uncovered('not-included', detail, help));
+    const swarmHelp = `keep the data in a named volume, because host paths are not backed up on Swarm, or ${exclusion}`;
+    return leaveOut(uncovered('not-included', detail, subject.resolved.desired.swarm ? swarmHelp : help));
   }
   if (type === 'host-path' && purpose === 'move')
     return skip(excluded('stays', `${hostPath} is outside the project, and the moved stack keeps using it`));

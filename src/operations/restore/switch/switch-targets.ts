@@ -7,6 +7,7 @@ import { describeDeclaredVolume, type Generation } from '../../../core/render/va
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
+import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
@@ -180,12 +181,15 @@ async function findVolumeObstacle(
 ): Promise<string | null> {
   const { payloads } = requireArchiveTools(deps);
   const { key, name } = desired;
+  const { runtime } = manifest;
   const node = getNodeName(target);
   const current = deps.store
     .applied(target)
     ?.desired.volumes.find((volume) => volume.name === name && !volume.external);
   const existing = await payloads.inspectVolume(name, signal);
-  const creator = existing?.labels['com.docker.compose.project'];
+  const creator =
+    existing?.labels['com.docker.compose.project'] ??
+    (runtime === 'swarm' ? existing?.labels[NAMESPACE_LABEL] : undefined);
   const archived = manifest.volumes.find((volume) => volume.key === key);
   const isOutside = isStoredOutsideDocker({ driver, driverOpts });
   if (isTmpfsVolume({ driverOpts })) return 'a tmpfs volume loses its contents when no container uses it';

@@ -44,7 +44,7 @@ export async function locateVolumes(
     const users = selectUsers(listMounted(deployed).includes(name) ? deployed : declared);
     let placed = placeVolume(swarm, { name, users, copies: new Map() });
     if (placed instanceof Fault || !placed.isPinned)
-      placed = placeVolume(swarm, { name, users, copies: await inspectCopies(engines, name, signal) });
+      placed = placeVolume(swarm, { name, users, ...(await inspectCopies(engines, name, signal)) });
     if (placed instanceof Fault) volumes.set(name, placed);
     else {
       const { ID } = placed.swarmNode;
@@ -60,16 +60,19 @@ export async function inspectCopies(
   { contexts }: ClusterEngines,
   name: string,
   signal: AbortSignal,
-): Promise<VolumeUse['copies']> {
+): Promise<Pick<VolumeUse, 'copies' | 'driverOpts'>> {
   const copies = new Map<string, 'missing' | 'empty' | 'filled'>();
+  const driverOpts = new Map<string, Readonly<Record<string, string>>>();
   for (const [id, { deps }] of contexts) {
     if (!deps.payloads) continue;
-    if ((await deps.payloads.inspectVolume(name, signal)) === null) copies.set(id, 'missing');
+    const facts = await deps.payloads.inspectVolume(name, signal);
+    if (facts === null) copies.set(id, 'missing');
     else {
+      driverOpts.set(id, facts.driverOpts);
       const contents = await deps.payloads.findContents({ kind: 'volume', name }, signal).catch(() => 'unknown');
       copies.set(id, contents === 'empty' ? 'empty' : 'filled');
     }
   }
   signal.throwIfAborted();
-  return copies;
+  return { copies, driverOpts };
 }

@@ -7,6 +7,7 @@ import { getServiceKey } from '../../../core/swarm/stack-objects.ts';
 import { isStoppedSpec, toStartedSpec, toStoppedSpec } from '../../../core/swarm/stopped.ts';
 import type { OperationContext } from '../../context.ts';
 import type { LifecycleAction, RunStateChange, RunStateRequest } from '../control-types.ts';
+import { assertCanReturn, returnServicesToNode } from './data/return-to-node.ts';
 import { updateService } from './update-service.ts';
 import { countRestarts, waitForTasks } from './wait-for-tasks.ts';
 
@@ -24,7 +25,8 @@ const isJob = ({ Spec }: SwarmService): boolean => Boolean(Spec.Mode?.Replicated
 
 /** Jobs and completed one-shot services are left alone, because Swarm would run them again. */
 export async function changeSwarmRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
-  const { swarm, store } = ctx.deps;
+  const { store } = ctx.deps;
+  const swarm = returnServicesToNode(ctx.deps);
   const { stack, action, signal } = request;
   const before = await ctx.observer.observeSwarm();
   const services = listServices(before, getProjectName(stack));
@@ -34,6 +36,7 @@ export async function changeSwarmRunState(ctx: OperationContext, request: RunSta
   const isOneShot = (service: SwarmService): boolean =>
     isJob(service) || roles[getServiceKey(service, getNamespace(service))] === 'completed';
   const affected = services.filter((service) => !isOneShot(service) && edit(service.Spec) !== null);
+  if (action === 'start') for (const { Spec } of affected) assertCanReturn(before, Spec, edit(Spec) ?? Spec);
   request.beforeChange();
   let after = before;
   for (const service of affected) {

@@ -16,6 +16,7 @@ import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
 import { collectLogTail } from '../log-tail.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
+import { returnServicesToNode } from './data/return-to-node.ts';
 import { removeLeftovers, removeStack } from './remove.ts';
 import { updateService } from './update-service.ts';
 import { waitForTasks } from './wait-for-tasks.ts';
@@ -65,7 +66,7 @@ export class SwarmRuntime implements StackRuntime {
   }
 
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void> {
-    return applyChanges(this.#deps, stack, ctx);
+    return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
   }
 
   /** The cluster keeps the history of each replica, so one observation tells all. */
@@ -86,7 +87,7 @@ export class SwarmRuntime implements StackRuntime {
     replicas: ReadonlyMap<string, number>,
     signal: AbortSignal,
   ): AsyncIterable<ScaledService> {
-    const { swarm } = this.#deps;
+    const swarm = returnServicesToNode(this.#deps);
     const observed = await swarm.observe(signal);
     const targets = [...replicas].map(([key, after]) => {
       const service = findService(observed, stack.resolved.desired.project, key);

@@ -57,7 +57,7 @@ export async function openSwarmBackup(
       for (const name of listNames(sources)) {
         const { swarmNode, isShared } = requireLocation(located, name);
         const hostname = getHostname(swarmNode);
-        const copies = await inspectCopies(located.engines, name, signal);
+        const { copies } = await inspectCopies(located.engines, name, signal);
         if (copies.get(swarmNode.ID) === 'missing')
           throw new Fault('PAYLOAD_MISSING', `volume ${name} does not exist on Swarm node ${hostname}`);
         note(`volume ${name} is on Swarm node ${hostname}`);

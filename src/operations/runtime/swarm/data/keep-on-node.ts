@@ -40,7 +40,7 @@ export function keepServicesOnNode(
     }
   }
 
-  const overrides: Partial<Swarm> = {
+  return overrideSwarm(swarm, {
     async createService(spec, signal) {
       const pinned = await addPin(spec, signal);
       const id = await swarm.createService(pinned ?? spec, signal);
@@ -53,8 +53,8 @@ export function keepServicesOnNode(
       if (isUpdated && pinned) await removePin(service.ID, spec, signal);
       return isUpdated;
     },
-  };
-  return new Proxy(swarm, {
-    get: (target, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name),
   });
 }
+
+export const overrideSwarm = (swarm: Swarm, overrides: Partial<Swarm>): Swarm =>
+  new Proxy(swarm, { get: (target, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name) });

@@ -13,7 +13,7 @@ import {
 } from '../../../../core/swarm/constraints.ts';
 import type { SwarmNode } from '../../../../core/swarm/objects.ts';
 import { listStackServices } from '../../../../core/swarm/stack-objects.ts';
-import { formatNodes, mountsVolume } from '../../../../core/swarm/volume-placement.ts';
+import { formatNodes, isSchedulable, mountsVolume } from '../../../../core/swarm/volume-placement.ts';
 import type { VolumeNode } from '../../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../../context.ts';
 import { InvalidStack } from '../../../resolve/invalid-stack.ts';
@@ -107,9 +107,6 @@ function chooseNode(
   if (!node) throw refuse(key, 'no-node', `no node meets the constraints ${[...new Set(constraints)].join(', ')}`);
   return node;
 }
-
-const isSchedulable = ({ Spec, Status }: SwarmNode): boolean =>
-  Status.State === 'ready' && Spec.Availability === 'active';
 
 /** The live data decides, then the constraints in git, then those in the archive. It changes nothing. */
 export async function planRestorePlacement(

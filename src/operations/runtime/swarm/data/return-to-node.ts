@@ -1,0 +1,56 @@
+// Returns a service that was scaled to 0 to the node of its local volumes. Swarm deletes the tasks of such a service, so
+// nothing else remembers that node, and on any other the service would start with empty volumes.
+import { Fault } from '../../../../core/fault.ts';
+import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from '../../../../core/swarm/constraints.ts';
+import type { ObservedSwarm, ServiceSpec, SwarmNode, SwarmService } from '../../../../core/swarm/objects.ts';
+import { DATA_NODE_LABEL, getReplicas } from '../../../../core/swarm/spec-fields.ts';
+import { listLiveTasks } from '../../../../core/swarm/stack-objects.ts';
+import { getDataNodeId, withDataNode } from '../../../../core/swarm/stopped.ts';
+import { classifyVolume, isSchedulable, listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
+import type { Swarm } from '../../../../ports/swarm.ts';
+import type { Dependencies } from '../../../dependencies.ts';
+import { keepServicesOnNode, overrideSwarm } from './keep-on-node.ts';
+
+const findLocalMount = (spec: ServiceSpec) =>
+  listVolumeMounts(spec.TaskTemplate).find((mount) => classifyVolume(mount) === 'local');
+
+function findCurrentNodeId(swarm: ObservedSwarm, service: SwarmService): string | undefined {
+  if (service.Spec.Mode?.Replicated?.Replicas === 0) return getDataNodeId(service.Spec);
+  const ids = new Set(listLiveTasks(swarm, service).flatMap(({ NodeID }) => NodeID || []));
+  return ids.size === 1 ? [...ids][0] : undefined;
+}
+
+/** Returns null if the service need not or must not return, as when its new constraints select another node. */
+function findDataNode({ nodes }: ObservedSwarm, stopped: ServiceSpec, started: ServiceSpec): SwarmNode | null {
+  const constraints = listConstraints(started);
+  if (getReplicas(started) !== 1 || findPinnedNode(nodes, constraints)) return null;
+  return listEligibleNodes(nodes, constraints).find(({ ID }) => ID === getDataNodeId(stopped)) ?? null;
+}
+
+/** Throws VOLUME_AMBIGUOUS if the service would start without its data. */
+export function assertCanReturn(swarm: ObservedSwarm, stopped: ServiceSpec, started: ServiceSpec): void {
+  const node = findDataNode(swarm, stopped, started);
+  const volume = findLocalMount(started)?.Source;
+  if (!node || !volume || isSchedulable(node)) return;
+  const message = `cannot start service ${started.Name}: its volume ${volume} is on Swarm node ${getHostname(node)}, which is down, paused or drained`;
+  const cure = `make that node available, or run \`docker service update --label-rm ${DATA_NODE_LABEL} ${started.Name}\` to start without its data`;
+  throw new Fault('VOLUME_AMBIGUOUS', message, { data: { volume, cause: 'no-node', cure } });
+}
+
+/** If the node is unavailable, Swarm places the service, as it does when the node of a running task fails. */
+export function returnServicesToNode(deps: Pick<Dependencies, 'swarm' | 'clock'>): Swarm {
+  const { swarm } = deps;
+  return overrideSwarm(swarm, {
+    async updateService(service, wanted, signal) {
+      const spec = withDataNode(wanted, undefined);
+      const observed = findLocalMount(spec) && (await swarm.observe(signal));
+      const current = observed?.services.find(({ ID }) => ID === service.ID);
+      if (!observed || !current) return swarm.updateService(service, spec, signal);
+      if (spec.Mode?.Replicated?.Replicas === 0)
+        return swarm.updateService(service, withDataNode(spec, findCurrentNodeId(observed, current)), signal);
+      const node = findDataNode(observed, current.Spec, spec);
+      const port = node && isSchedulable(node) ? keepServicesOnNode(deps, () => node.ID) : swarm;
+      return port.updateService(service, spec, signal);
+    },
+  });
+}
