@@ -1,9 +1,11 @@
-// Compiles src/ into dist/. `npm run build` also checks the types and loads the result. With --prepare this is npm's
-// `prepare` script, which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
+// Compiles src/ into dist/: separate modules for programs that import the plan engine, and a bundle for the command.
+// `npm run build` also checks the types and loads the result. With --prepare this is npm's `prepare` script,
+// which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { bundleProgram } from './bundle-program.mjs';
 import { undoNestedGlobalInstall } from './global-git-install.mjs';
 import { ensureDependencies, isPresent, log, main, root, run } from './set-up.mjs';
 
@@ -29,7 +31,8 @@ await main(async () => {
     log('build: the sources do not compile');
     return code;
   }
-  writeFileSync(entry, LAUNCHER + readFileSync(entry, 'utf8').replace(/^#!.*\n/, ''));
+  await bundleProgram(['src/main.ts'], path.join(dist, 'bundle'));
+  writeFileSync(entry, `${LAUNCHER}import './bundle/main.mjs';\n`);
   chmodSync(entry, 0o755);
   if (!isPrepare) await loadCompiledModules();
   log(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);

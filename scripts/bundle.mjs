@@ -1,8 +1,7 @@
-// `node scripts/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs. Tests start the CLI hundreds of
-// times, and a start from src/ spends most of its time loading more than a thousand modules.
+// `node scripts/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs, for the tests that start the CLI.
 import { symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { build } from 'vite';
+import { bundleProgram } from './bundle-program.mjs';
 import { main, root } from './set-up.mjs';
 
 /** The CLI, and the processes that crash tests start and kill repeatedly. */
@@ -13,22 +12,6 @@ await main(async () => {
   // The CLI finds package.json and apps/ relative to itself. Packages that are not bundled need node_modules.
   for (const name of ['package.json', 'apps', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
-  await build({
-    root,
-    configFile: false,
-    publicDir: false,
-    logLevel: 'error',
-    build: {
-      ssr: true,
-      outDir: path.join(folder, 'bundle'),
-      minify: false,
-      target: 'node24',
-      rolldownOptions: {
-        input: ENTRIES,
-        output: { entryFileNames: '[name].mjs', chunkFileNames: '[name]-[hash].mjs' },
-      },
-    },
-    ssr: { target: 'node', noExternal: true, external: ['@aws-sdk/client-s3', 'minijinja-js', 'ssh2'] },
-  });
+  await bundleProgram(ENTRIES, path.join(folder, 'bundle'));
   return 0;
 });
