@@ -13,10 +13,18 @@ const dist = path.join(root, 'dist');
 const entry = path.join(dist, 'main.js');
 const isPrepare = process.argv.includes('--prepare');
 
-// The shell runs the second line; JavaScript reads it as a string and a comment. Node.js 20 cannot replace its own
+// The shell runs these lines; JavaScript reads each as a string and a comment. Node.js 20 cannot replace its own
 // process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL.
 const LAUNCHER = `#!/bin/sh
+':' //; case $(node --version) in v2[4-9].* | v[3-9]?.*) exec node "$0" "$@" ;; esac
 ':' //; self=$(readlink -f "$0") && runtime=$(node "\${self%/*}/select-node.js") && exec "$runtime" "$self" "$@"; exit
+`;
+
+// The cache of compiled code lies beside the code, so that only those who can change the program can change it.
+// Node.js runs without the cache if it cannot write there.
+const START = `import module from 'node:module';
+module.enableCompileCache?.(import.meta.dirname + '/.compiled');
+await import('./bundle/main.mjs');
 `;
 
 await main(async () => {
@@ -32,7 +40,7 @@ await main(async () => {
     return code;
   }
   await bundleProgram(['src/main.ts'], path.join(dist, 'bundle'));
-  writeFileSync(entry, `${LAUNCHER}import './bundle/main.mjs';\n`);
+  writeFileSync(entry, LAUNCHER + START);
   chmodSync(entry, 0o755);
   if (!isPrepare) await loadCompiledModules();
   log(`build: dist/main.js (${((performance.now() - since) / 1000).toFixed(1)} s)`);

@@ -9,6 +9,14 @@ import { root } from './set-up.mjs';
  */
 const INLINED = ['typebox', 'yaml', 'ajv', 'execa', 'diff'];
 
+/** An import of node:http reads all its exports, and one of them loads Node's WebSocket client. `require` does not. */
+const requireHttp = {
+  name: 'require-http',
+  enforce: 'pre',
+  resolveId: (id) => (id === 'node:http' ? '\0http.cjs' : null),
+  load: (id) => (id === '\0http.cjs' ? "module.exports = process.getBuiltinModule('node:http');" : null),
+};
+
 /** Writes `entries` and their chunks to `folder`, with the licences of the libraries that they contain. */
 export async function bundleProgram(entries, folder) {
   const { build } = await import('vite');
@@ -18,6 +26,7 @@ export async function bundleProgram(entries, folder) {
     configFile: false,
     publicDir: false,
     logLevel: 'error',
+    plugins: [requireHttp],
     build: {
       ssr: true,
       outDir: folder,
