@@ -39,6 +39,21 @@ it.each([
   await shop.until({ shop: READY });
 });
 
+it('keeps an update paused when a commit changes another service, until a manual apply', async () => {
+  const web = withAction({ image: 'windlass-test/none:1' }, 'pause');
+  await start({ db: WEB, web: withAction(WEB, 'pause') });
+  shop.declare({ db: WEB, web });
+  await shop.until({ shop: 'False Failed' });
+  shop.world.clearCalls();
+  shop.declare({ db: { image: 'windlass-test/web:2' }, web });
+  await shop.wait(20_000);
+  expect(shop.listCalls()).toEqual(['update shop_db']);
+  expect(shop.sim.deps.store.attempt('shop')?.lastFault?.code).toBe('UPDATE_PAUSED');
+  await shop.stop();
+  await shop.apply();
+  expect(shop.listCalls()).toContain('update shop_web');
+});
+
 it('notices a rollback that happened during a crash, and retries only on a manual apply', async () => {
   shop.declare({ web: withAction(WEB, 'rollback') });
   await shop.apply();
@@ -97,6 +112,15 @@ it('shows why a task is pending while the deploy still waits', async () => {
   });
   shop.swarm.addNode('fast', { labels: { disk: 'ssd' } });
   await shop.until({ shop: READY });
+});
+
+it('runs a failing job `oneShotAttempts` times', async () => {
+  const job = { ...CRASHING, deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } };
+  shop.declare({ job }, 'oneShotAttempts: 2');
+  await shop.start();
+  await shop.wait(60_000);
+  expect(shop.listCalls()).toEqual(['create shop_job', 'update shop_job']);
+  expect(shop.sim.deps.store.attempt('shop')).toMatchObject({ oneShotFailures: 2 });
 });
 
 it('redacts the error of a task', async () => {

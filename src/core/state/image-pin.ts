@@ -23,6 +23,8 @@ export interface ImageSelection {
   readonly isRollback: boolean;
   /** The names whose newest image is skipped, because it was rolled back. */
   readonly skipped: readonly string[];
+  /** The deployed Swarm services that `imageUpdates` cannot update, because they have no digest. */
+  readonly unfollowed?: readonly string[];
 }
 
 /** An image that a scheduled check found in the registry. */

@@ -48,6 +48,10 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
   }
   diffSwarmNetworks(input, swarm, add, warnings);
   warnings.push(...listMissingFileWarnings(desired.swarm, swarm));
+  for (const key of input.images?.unfollowed ?? [])
+    warnings.push(
+      `\`imageUpdates\` skips service ${key}, whose image was deployed without a digest; change its tag to one that is in a registry`,
+    );
   for (const service of services) {
     const key = getServiceKey(service, desired.project);
     if (declared.some(({ spec }) => spec.Name === service.Spec.Name)) continue;
@@ -57,9 +61,13 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
       add('remove', 'service-removed', { service: key, id: service.ID, name: service.Spec.Name });
   }
   for (const wanted of declared) {
-    const service = swarm.services.find(({ Spec }) => Spec.Name === wanted.spec.Name);
-    if (service && !services.includes(service))
-      add('refuse', 'foreign-service', { service: wanted.key, id: service.ID, name: service.Spec.Name });
+    const { Name } = wanted.spec;
+    // Swarm's names are unique regardless of case, so `Shop_web` blocks `shop_web`.
+    const foreign = swarm.services.find(
+      (service) => service.Spec.Name.toLowerCase() === Name.toLowerCase() && !services.includes(service),
+    );
+    const service = services.find(({ Spec }) => Spec.Name === Name);
+    if (foreign) add('refuse', 'foreign-service', { service: wanted.key, id: foreign.ID, name: foreign.Spec.Name });
     else diffService({ ...input, swarm, salt, add }, wanted, service);
   }
 

@@ -48,6 +48,17 @@ export function selectSwarmImages(input: ImageInput): ImageSelection {
   return { pins, updates, isRollback: input.rollback !== undefined, skipped: [...skipped] };
 }
 
+/** Lists the deployed services that run a bare tag, as after `docker stack deploy --resolve-image never`. */
+export const listUnpinnedServices = ({ desired, applied }: ImageInput): readonly string[] =>
+  desired.services
+    .filter(
+      ({ name, image }) =>
+        !image.includes('@') &&
+        !applied?.images?.[name]?.digest &&
+        applied?.desired.services.some((old) => old.name === name && old.image === image),
+    )
+    .map(({ name }) => name);
+
 /** A pin from the stack's time on Compose has an image ID, which a node cannot pull. */
 const keepIfApplicable = (
   service: DesiredService,

@@ -2,12 +2,12 @@
 
 import { findObservedImage, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
-import { type ImageOptions, selectImages } from '../../core/images/select-images.ts';
+import { type ImageInput, type ImageOptions, selectImages } from '../../core/images/select-images.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { type Applied, type Attempt, hasSameTarget } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins, ImageSelection } from '../../core/state/image-pin.ts';
-import { selectSwarmImages } from '../../core/swarm/images.ts';
+import { listUnpinnedServices, selectSwarmImages } from '../../core/swarm/images.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import type { EngineObserver } from '../runtime/engine-observer.ts';
@@ -21,7 +21,7 @@ export function selectStackImages(
   index: ObservedIndex,
   options: ImageOptions,
 ): ImageSelection {
-  return (desired.swarm ? selectSwarmImages : selectImages)({
+  const input: ImageInput = {
     ...options,
     desired,
     index,
@@ -29,7 +29,9 @@ export function selectStackImages(
     attempt: store.attempt(stack.name),
     registry: (stack.imageSchedule && state.stack.imageChecks.get(stack.name)?.updates) || {},
     rejected: state.stack.rejectedImages.get(stack.name) ?? [],
-  });
+  };
+  if (!desired.swarm) return selectImages(input);
+  return { ...selectSwarmImages(input), ...(stack.imageSchedule ? { unfollowed: listUnpinnedServices(input) } : {}) };
 }
 
 /** A deploy keeps the images that it was planned with, but they stop being updates once it has recorded them. */

@@ -94,6 +94,14 @@ describe('ownership', () => {
     expect(await shop.apply()).toMatchObject({ code: 'NAME_TAKEN' });
   });
 
+  it('refuses to start a copy of a stack whose name differs only in case', async () => {
+    const TaskTemplate = { ContainerSpec: { Image: WEB.image } };
+    shop.swarm.createService({ Name: 'Shop_web', Labels: { [NAMESPACE_LABEL]: 'Shop' }, TaskTemplate });
+    shop.declare({ db: WEB, web: WEB }, 'adopt: true');
+    expect(await shop.apply()).toMatchObject({ code: 'NAME_TAKEN' });
+    expect(shop.listCalls()).toEqual([]);
+  });
+
   it('recreates a service whose mode changed, and refuses a changed network', async () => {
     await deploy({ web: WEB });
     await deploy({ web: { ...WEB, deploy: { mode: 'global' } } });
@@ -164,6 +172,16 @@ describe('success', () => {
   });
 });
 
+it('warns that scheduled updates skip a service without a digest', async () => {
+  await deploy({ web: WEB });
+  expect((await shop.evaluate()).diff.warnings).toEqual([]);
+  shop.declare({ web: WEB }, 'imageUpdates: { schedule: "0 4 * * *" }');
+  expect(await shop.evaluate()).toMatchObject({
+    images: { unfollowed: ['web'] },
+    diff: { warnings: [expect.stringContaining('imageUpdates')] },
+  });
+});
+
 it('pins the digest, keeps it when the tag moves, and takes what a registry check finds', async () => {
   const web = { image: 'registry.test/app:1' };
   const settings = 'imageUpdates: { schedule: "0 4 * * *" }';
@@ -176,6 +194,7 @@ it('pins the digest, keeps it when the tag moves, and takes what a registry chec
   await deploy({ web: { ...web, environment: { A: '1' } } }, settings);
   expect(shop.readContainer('web').Image).toBe(first);
   await checkRegistry(shop.sim.ctx, 'shop', new Map(), new AbortController().signal);
+  expect((await shop.evaluate()).images.unfollowed).toEqual([]);
   expect(await shop.listChanges()).toEqual(['update web image-moved']);
   expect(await shop.apply()).toBeUndefined();
   expect(shop.readContainer('web').Image).not.toBe(first);

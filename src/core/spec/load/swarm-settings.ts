@@ -17,7 +17,7 @@ export function checkSwarmSettings(doc: Stack, checked: Checked<'Stack'>): Diagn
     refuse(
       ['healStoppedAfter'],
       '`healStoppedAfter` cannot work on Swarm, which replaces a stopped container itself',
-      'remove it; to keep the services down, use `windlass stop`',
+      'remove it; to keep the services down, use `windlass stack stop`',
     );
   for (const [service, ports] of Object.entries(doc.ports ?? {}))
     for (const [index, port] of ports.entries())

@@ -6,9 +6,10 @@ import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compa
 import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
 import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
 import { keepEqualConfigs, withFileIds } from '../../../core/swarm/files.ts';
-import { describeHalt, hasStatusOf, isPaused, isRolledBack, toSentUpdate } from '../../../core/swarm/halted-updates.ts';
+import { describeHalt, type HaltCode, hasStatusOf, isPaused, isRolledBack, toSentUpdate } from '../../../core/swarm/halted-updates.ts';
 import { isResolvedAgain, runsImage } from '../../../core/swarm/images.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
+import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isAttemptOf } from '../../images/stack-images.ts';
@@ -69,10 +70,15 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
 
   // Updates come first, because they may release a port that a new service publishes.
   const creations: [Change, ServiceSpec][] = [];
+  let pauseFault: Fault | undefined;
   for (const [change, spec] of specs) {
     const live = change.repair === 'recreate' ? undefined : findLive(change);
     if (!live) {
       creations.push([change, spec]);
+      continue;
+    }
+    if (change.cause === 'update-paused' && mustStayPaused(deps, stack, observed, live)) {
+      pauseFault ??= createHaltFault(deps, observed, live, change.service, 'UPDATE_PAUSED');
       continue;
     }
     beginChange(change);
@@ -92,11 +98,35 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
     if (change.repair !== 'recreate') beginChange(change);
     await swarm.createService(spec, signal);
   }
+  if (pauseFault) throw pauseFault;
 }
 
+/**
+ * Resuming an update whose tasks still fail takes another healthy replica down, so a commit that changes other services
+ * must not do it. A retry of the same desired state is the operator's decision.
+ */
+function mustStayPaused(
+  { store, clock }: Dependencies,
+  stack: EvaluatedStack,
+  observed: ObservedSwarm,
+  service: SwarmService,
+): boolean {
+  const isRetry = (store.attempt(stack.name)?.count ?? 1) > 1;
+  const replicas = listReplicas(observed, service, clock.nowMs());
+  return !isRetry && replicas.some(({ state }) => !['outdated', 'running', 'completed'].includes(state));
+}
+
+const createHaltFault = (
+  { redact }: Dependencies,
+  observed: ObservedSwarm,
+  service: SwarmService,
+  key: string,
+  code: HaltCode,
+): Fault => new Fault(code, redact(describeHalt(observed, service, key, code).message), { data: { service: key } });
+
 /** Swarm may have halted an update of this deploy after a crash or a timeout, so that nothing has reported it yet. */
-function assertNotHalted({ store, redact }: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
-  const attempt = store.attempt(stack.name);
+function assertNotHalted(deps: Dependencies, stack: EvaluatedStack, observed: ObservedSwarm): void {
+  const attempt = deps.store.attempt(stack.name);
   if (!isAttemptOf(attempt, stack)) return;
   for (const { id, service: key, cause } of stack.diff.changes) {
     const service = observed.services.find(({ ID }) => ID === id);
@@ -104,7 +134,7 @@ function assertNotHalted({ store, redact }: Dependencies, stack: EvaluatedStack,
     if (!service || !hasStatusOf(service, sent)) continue;
     if (!isRolledBack(service, sent) && !(isPaused(service) && cause === 'update-paused')) continue;
     const code = isRolledBack(service, sent) ? 'UPDATE_ROLLED_BACK' : 'UPDATE_PAUSED';
-    throw new Fault(code, redact(describeHalt(observed, service, key, code).message), { data: { service: key } });
+    throw createHaltFault(deps, observed, service, key, code);
   }
 }
 
