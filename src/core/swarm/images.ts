@@ -1,9 +1,7 @@
 // Decides which image each Swarm service runs. The nodes pull for themselves, so a pin is a registry digest, which is
 // also its `id`. A service whose image is in no registry has no pin, and each node runs what its own tag points to.
-import { diffFields } from '../diff/fields.ts';
 import { getRepository, isSameReference } from '../images/pins.ts';
 import type { ImageInput } from '../images/select-images.ts';
-import type { Applied } from '../state/applied.ts';
 import type { Desired, DesiredService } from '../state/desired.ts';
 import type { ImagePin, ImagePins, ImageSelection } from '../state/image-pin.ts';
 import type { ObservedSwarm } from './objects.ts';
@@ -87,13 +85,7 @@ function selectSuccessor(input: ImageInput, service: DesiredService, current: Im
     const isReplaced = found && finding && finding.foundAtMs > attempt.startedAtMs;
     if (begun && !isReplaced && !rejected.includes(begun.id)) return begun;
   }
-  return found ?? (isResolvedAgain(input.applied, service) ? undefined : current);
-}
-
-/** `pull_policy: always` asks the registry whenever the service's definition changes. */
-export function isResolvedAgain(applied: Applied | null, service: DesiredService): boolean {
-  const before = applied?.desired.services.find(({ name }) => name === service.name);
-  return service.pullPolicy === 'always' && before !== undefined && diffFields(before, service).length > 0;
+  return found ?? current;
 }
 
 /** Returns the images that the services of a converged stack are pinned to. */

@@ -6,8 +6,15 @@ import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compa
 import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
 import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
 import { keepEqualConfigs, withFileIds } from '../../../core/swarm/files.ts';
-import { describeHalt, type HaltCode, hasStatusOf, isPaused, isRolledBack, toSentUpdate } from '../../../core/swarm/halted-updates.ts';
-import { isResolvedAgain, runsImage } from '../../../core/swarm/images.ts';
+import {
+  describeHalt,
+  type HaltCode,
+  hasStatusOf,
+  isPaused,
+  isRolledBack,
+  toSentUpdate,
+} from '../../../core/swarm/halted-updates.ts';
+import { runsImage } from '../../../core/swarm/images.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
 import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
@@ -166,19 +173,16 @@ interface ImageChoice {
 /** Appends the registry's digest to a new tag, so that all nodes and all later tasks run the same image. */
 async function selectImage(
   { swarm }: Dependencies,
-  { images, applied, resolved }: EvaluatedStack,
+  { images }: EvaluatedStack,
   { key, declared, live, digests }: ImageChoice,
   signal: AbortSignal,
 ): Promise<string> {
   const image = declared.TaskTemplate.ContainerSpec.Image;
   const running = live?.TaskTemplate.ContainerSpec.Image;
-  const service = resolved.desired.services.find(({ name }) => name === key);
   const pin = images.pins[key];
   if (image.includes('@')) return running && runsImage(running, image, undefined) ? running : image;
-  if (running && runsImage(running, image, pin) && (pin || !service || !isResolvedAgain(applied, service)))
-    return running;
+  if (running && runsImage(running, image, pin)) return running;
   if (pin) return `${image}@${pin.id}`;
-  if (service?.pullPolicy === 'never') return image;
   if (!digests.has(image)) digests.set(image, await swarm.resolveImage(image, signal));
   const digest = digests.get(image);
   return digest ? `${image}@${digest}` : image;
