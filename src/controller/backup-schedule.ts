@@ -20,8 +20,8 @@ export interface BackupScheduleOptions {
   readonly hint: (stack: string) => void;
   readonly emit: (stack: string, level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
-  /** The stacks of an unreachable node stay due. By default every node counts as reachable. */
-  readonly isReachable?: (node: string) => boolean;
+  /** An unreachable stack stays due. By default every stack counts as reachable. */
+  readonly isReachable?: (stack: string) => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -40,12 +40,11 @@ export class BackupSchedule {
     if (!snapshot) return;
     const { layers, broken } = snapshot.fleet;
     for (const name of new Set([...layers.flat(), ...broken.keys(), ...listReplacements(ctx.deps).values()]))
-      if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(getNodeName(name)))
-        hint(name);
+      if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(name)) hint(name);
   }
 
-  #isAvailable(node: string): boolean {
-    return !this.#busyNodes.has(node) && (this.#options.isReachable?.(node) ?? true);
+  #isAvailable(stack: string): boolean {
+    return !this.#busyNodes.has(getNodeName(stack)) && (this.#options.isReachable?.(stack) ?? true);
   }
 
   /**
@@ -55,7 +54,7 @@ export class BackupSchedule {
   async runIfDue(snapshot: FleetSnapshot, name: string): Promise<void> {
     const { ctx, log, signal } = this.#options;
     const node = getNodeName(name);
-    if (signal.aborted || !this.#isAvailable(node)) return;
+    if (signal.aborted || !this.#isAvailable(name)) return;
     this.#busyNodes.add(node);
     try {
       if (!(await isBackupDue(ctx, snapshot, name))) return;

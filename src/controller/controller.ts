@@ -134,7 +134,7 @@ export class Controller {
       emit,
       log,
       signal,
-      isReachable,
+      isReachable: (stack) => this.#nodes.isStackReachable(stack),
       hint: (stack) => queue.hint(stack, 'backup'),
     });
     this.#status = new StatusPublisher(scope);
@@ -292,7 +292,7 @@ export class Controller {
     if (this.#nodes.isRecovering(stack)) return { kind: 'done' };
     const result = await this.#nodes.reconcile(stack, triggers);
     const { snapshot } = this.#scope.revision;
-    if (snapshot && this.#nodes.isReachable(getNodeName(stack))) await this.#backups.runIfDue(snapshot, stack);
+    if (snapshot && this.#nodes.isStackReachable(stack)) await this.#backups.runIfDue(snapshot, stack);
     return result;
   }
 }

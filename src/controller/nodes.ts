@@ -37,6 +37,16 @@ export class Nodes implements NodeStates {
     return this.find(node)?.monitor.isReachable ?? false;
   }
 
+  /** A Swarm stack is also reachable through another manager. */
+  isStackReachable(stack: string): boolean {
+    const { store, nodeConnections } = this.#scope.deps;
+    const node = getNodeName(stack);
+    const monitor = this.find(node)?.monitor;
+    if (!monitor?.outage) return this.isReachable(node);
+    const canFailOver = nodeConnections?.get(node)?.hasOtherManagers === true;
+    return canFailOver && !monitor.swarm.hasOutage && store.applied(stack)?.runtime === 'swarm';
+  }
+
   hasOutage(node: string): boolean {
     const code = this.find(node)?.monitor.outage?.code ?? '';
     return isEngineUnavailable(code) || code === 'ENGINE_TIMEOUT';

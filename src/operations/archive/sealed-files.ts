@@ -35,7 +35,6 @@ export async function sealHostFiles(
     sealed.set(path, { path, hostPath: null, realPath: null, mode, ciphertext });
   }
   const { overlay } = hostFiles;
-  const controller = (await hostFiles.getSides?.())?.controller ?? hostFiles;
   for (const { path: hostPath, repositoryPath, kind } of resolved.hostFiles) {
     const path =
       repositoryPath === null ? archivedHostPath(hostPath) : findRestoredPath(hostPath, repositoryPath, kind);
@@ -45,6 +44,7 @@ export async function sealHostFiles(
       await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES),
       kind === 'secret',
     );
+    const controller = (await hostFiles.getSides?.())?.controller ?? hostFiles;
     const realPath = (await controller.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
     for await (const entry of controller.walk(realPath)) if (entry.mode & 0o100) mode = '100755';

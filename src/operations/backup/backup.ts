@@ -254,6 +254,7 @@ async function writeArchive(
       capture,
       quiesceModes,
       sealed,
+      engine: swarm?.engine,
       put,
     });
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))

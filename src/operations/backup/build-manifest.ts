@@ -35,6 +35,8 @@ export async function buildManifest(
     readonly capture: CapturePlan;
     readonly quiesceModes: ReadonlyMap<string, Quiesce>;
     readonly sealed: ReadonlyMap<string, SealedFile>;
+    /** The engine whose version is recorded, if not that of the stack's node. */
+    readonly engine?: Dependencies['engine'] | undefined;
     readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
   },
 ): Promise<Manifest> {
@@ -64,8 +66,8 @@ export async function buildManifest(
   for (const [path, { mode, ciphertext }] of contents.sealed)
     files.push(await storeFile(SEALED_PREFIX + path, mode, ciphertext));
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
-  const info = await deps.engine.info();
-  const index = await ctx.observer.observe('known');
+  const info = await (contents.engine ?? deps.engine).info();
+  const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
   const deployedImages = applied ? readAppliedImages(applied, index) : {};
   const volumes = capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {

@@ -76,6 +76,20 @@ export async function resolvePurgeVolumes(
       why: `waiting for node ${cluster.unreachable.join(', ')}, which may hold volumes of ${stack}`,
     };
   const hint = unsearched === '' ? '' : `; to search Swarm node ${unsearched}, add it to \`nodes\` in windlass.yaml`;
+  const unseen = listOrphanedVolumes(deps).find(
+    (orphan) =>
+      orphan.stack === stack &&
+      orphan.swarmNodes?.length &&
+      orphan.swarmNodes.every((host) => cluster?.unsearched.includes(host)) &&
+      (request.volumes === 'all' ||
+        request.volumes.some((name) => [name, `${getProjectName(stack)}_${name}`].includes(orphan.volume))),
+  );
+  // Otherwise the purge would succeed after removing only an empty copy, or only the other volumes.
+  if (unseen)
+    return {
+      kind: 'wait',
+      why: `volume ${unseen.volume} is on Swarm node ${unseen.swarmNodes?.join(' or ')}: add that node to \`nodes\` in windlass.yaml`,
+    };
   const names = new Set<string>();
   for (const requestedName of request.volumes === 'all' ? stackVolumes.map((volume) => volume.name) : request.volumes) {
     const matches = matchVolumes(requestedName, stackVolumes);

@@ -7,6 +7,7 @@ import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { validateBackupGlobs } from '../../../src/operations/backup/data-locations.ts';
 import { unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
+import { recordOrphanedVolumes } from '../../../src/operations/lifecycle/orphaned-volumes.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
 import { computeOperationDigest, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
@@ -129,6 +130,23 @@ describe('a backup', () => {
     const world = await deployShop();
     const { manifest } = await readArchive(world.ctx.deps.archives!, await world.backUp());
     expect(manifest.images).toEqual([{ service: 'db', reference: 'web:1', digest: null, imageId: null }]);
+  });
+
+  it('goes through another manager', async () => {
+    const world = await deployShop();
+    world.swarm.hasOtherManagers = true;
+    world.sim.world.setReachable(false);
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
+    expect(world.listHosts('shop_db')).toEqual(['w1']);
+  });
+
+  it('does not take a folder from git for data', async () => {
+    const world = createWorld();
+    const files = declareShop({ db: pinTo('w1') });
+    const compose = files['shop/compose.yaml']!.replace('"db:/data"', '"db:/data", "./conf:/etc/db:ro"');
+    await world.deploy({ ...files, 'shop/compose.yaml': compose, 'shop/conf/db.conf': 'port = 1' });
+    world.fill('w1', 'shop_db', 'old');
+    expect(await readPayloads(world, await world.backUp())).toEqual({ db: 'old' });
   });
 
   it('ignores the placement of an excluded volume', async () => {
@@ -352,6 +370,17 @@ it('purges the copies on every node, once no service mounts them, and keeps thos
   expect(await world.plan(request)).toMatchObject({ work: { plan: { volumes } } });
   await world.execute(request);
   expect((['sim', 'w1', 'w2'] as const).map((node) => world.listVolumes(node))).toEqual([{}, {}, { shop_db: '' }]);
+});
+
+it('does not purge while the node that used the volume last is not configured', async () => {
+  const world = createWorld(['w2']);
+  await world.deploy(declareShop({ db: pinTo('w1') }));
+  world.fill('sim', 'shop_db', '');
+  const { observed } = await world.ctx.observer.observe('known');
+  recordOrphanedVolumes(world.ctx.deps, world.ctx.deps.store.applied('shop')!, observed);
+  world.swarm.removeService('shop_db');
+  for (const volumes of ['all', ['db']])
+    expect((await world.plan({ kind: 'Purge', stack: 'shop', volumes })).kind).toBe('wait');
 });
 
 it('warns about a local volume of a service that is not pinned', async () => {

@@ -14,7 +14,7 @@ import { openSwarmBackup } from '../../runtime/swarm/data/backup-context.ts';
 import { resolveBackupSettings } from '../backup-settings.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import type { BackupSource, CaptureInput, DataLocation } from './data-location.ts';
-import { listLiveMounts } from './live-mounts.ts';
+import { type LiveMount, listLiveMounts } from './live-mounts.ts';
 import { selectPaths } from './select-paths.ts';
 import { type MountedVolume, selectVolumes } from './select-volumes.ts';
 
@@ -40,7 +40,10 @@ export async function planCapture(
   const { desired } = subject.resolved;
   const model = await subject.resolved.modelText(signal);
   const containers = desired.swarm ? [] : await observeProjectContainers(ctx, desired.project);
-  const mounts = listLiveMounts(desired, model, containers);
+  // On Swarm, the files and folders of the repository become configs and secrets, so no node has such a path.
+  const isSwarmFile = ({ kind, source }: LiveMount): boolean =>
+    desired.swarm !== undefined && kind === 'bind' && isAtOrBelow(source, getStacksDir(ctx.deps.settings.stateDir));
+  const mounts = listLiveMounts(desired, model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
   const { locations: inVolumes, volumes } = await selectVolumes(input);

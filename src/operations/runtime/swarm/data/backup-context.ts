@@ -17,6 +17,8 @@ import { createHostPathFault, routePayloads } from './routed-payloads.ts';
 export interface SwarmBackup {
   /** Its payloads throw the reason why a volume cannot be reached, when that volume is first used. */
   readonly ctx: OperationContext;
+  /** An engine of the cluster that answers, which that of the stack's node need not while another manager stands in. */
+  readonly engine: OperationContext['deps']['engine'];
   /** Call it before anything is stopped. A safety archive may hold an empty volume, which its restore is to fill. */
   checkSources(sources: readonly PayloadSource[], isSafety: boolean, note: (line: string) => void): Promise<void>;
   /** Call it after the read. Throws if Swarm has moved a task meanwhile. */
@@ -51,7 +53,10 @@ export async function openSwarmBackup(
     mounts.some((mount) => mount.Source === name && classifyVolume(mount) === 'tmpfs')
       ? { name, driver: 'local', driverOpts: { type: 'tmpfs' }, labels: {}, mountpoint: '', createdAt: '' }
       : routed.inspectVolume(name, signal);
+  const answering = [...located.engines.contexts.values()];
+  const { engine } = (answering.find(({ node }) => node.name === ctx.node.name) ?? answering[0] ?? ctx).deps;
   return {
+    engine,
     ctx: ctx.withPorts({ payloads: { ...routed, inspectVolume } }),
     async checkSources(sources, isSafety, note) {
       for (const name of listNames(sources)) {
