@@ -9,8 +9,8 @@ import { listVolumeMounts } from '../../../../core/swarm/volume-placement.ts';
 import type { Swarm } from '../../../../ports/swarm.ts';
 import type { Dependencies } from '../../../dependencies.ts';
 import { updateService } from '../update-service.ts';
-import { POLL_MS } from './stop-services.ts';
 
+const POLL_MS = 250;
 const ASSIGN_TIMEOUT_MS = 2 * 60_000;
 
 /** `findNodeId` returns the Swarm node that holds a volume, if it is known. */
