@@ -1,0 +1,28 @@
+// The settings of a receiver of notifications, with defaults applied and absolute paths.
+import type { NotificationLevel } from './notification.ts';
+
+export const RECEIVER_KINDS = ['webhook', 'slack', 'discord', 'ntfy', 'email'] as const;
+export type ReceiverKind = (typeof RECEIVER_KINDS)[number];
+
+export interface ReceiverFilter {
+  /** Absent means all levels. */
+  readonly levels?: readonly NotificationLevel[];
+  /** Names or globs. Absent means all stacks. */
+  readonly stacks?: readonly string[];
+}
+
+/** Which keys a kind has is checked when windlass.yaml is read. */
+export interface ReceiverSettings extends ReceiverFilter {
+  readonly name: string;
+  readonly kind: ReceiverKind;
+  readonly url?: string;
+  readonly urlFile?: string;
+  readonly caFile?: string;
+  readonly secretFile?: string;
+  readonly tokenFile?: string;
+  readonly username?: string;
+  readonly passwordFile?: string;
+  readonly priority?: Readonly<Partial<Record<NotificationLevel, number>>>;
+  readonly from?: string;
+  readonly to?: readonly string[];
+}

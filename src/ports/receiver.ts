@@ -1,0 +1,19 @@
+// A receiver of notifications: a webhook, a chat channel, an ntfy topic or a list of e-mail addresses.
+import type { Notification } from '../core/notify/notification.ts';
+import type { ReceiverFilter, ReceiverKind } from '../core/notify/receiver-settings.ts';
+
+/** `detail` is one line for the operator. It contains no URL path and no credential, so it may be stored. */
+export type SendResult =
+  | { readonly outcome: 'delivered' }
+  /** `afterMs` is the wait that the receiver asked for, at most one day. */
+  | { readonly outcome: 'retry'; readonly detail: string; readonly afterMs?: number }
+  /** Sending the same message again would not help. */
+  | { readonly outcome: 'refused'; readonly detail: string };
+
+export interface Receiver extends ReceiverFilter {
+  /** Unique among the receivers, and never secret. Without a configured name it is the kind: `slack`, `slack-2`. */
+  readonly name: string;
+  readonly kind: ReceiverKind;
+  /** Makes one attempt of at most 15 seconds and ignores the filter. Rejects only if `signal` aborts. */
+  send(notification: Notification, signal?: AbortSignal): Promise<SendResult>;
+}
