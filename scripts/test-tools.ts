@@ -1,4 +1,5 @@
 // Installs the distribution's packages for the small programs that tests call, if any is missing.
+// With --browser, it also installs what the dashboard's tests need.
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -26,4 +27,6 @@ function install(packages: readonly string[]): void {
 }
 
 const missing = Object.entries(PACKAGES).flatMap(([program, name]) => (isOnPath(program) ? [] : [name]));
+if (process.argv.includes('--browser') && !process.env['WINDLASS_CHROMIUM'] && !isOnPath('chromium'))
+  missing.push('chromium', 'fonts-liberation');
 if (missing.length > 0) install(missing);

@@ -26,7 +26,7 @@ const filters = cliArgs.filter((arg, index) => !arg.startsWith('-') && !withValu
 
 await main(async () => {
   await ensureDependencies();
-  await run('node', ['scripts/test-tools.ts']);
+  await run('node', ['scripts/test-tools.ts', ...(needsBrowser() ? ['--browser'] : [])]);
   if (needsEngine()) await setUpEngine();
   const checked = isIntegration || cliArgs.length > 0 ? 0 : await run('node', ['scripts/check.mjs']);
   const folder = scratchFolder('test');
@@ -57,6 +57,11 @@ function needsEngine() {
   if (project !== undefined) return !project.endsWith('unit');
   const files = ['test/e2e', 'test/contract', 'test/integration'].flatMap((folder) => listFiles(folder));
   return filters.length === 0 || files.some((file) => filters.some((filter) => matches(file, filter)));
+}
+
+function needsBrowser() {
+  if (filters.length === 0) return isIntegration;
+  return filters.some((filter) => matches('test/integration/dashboard.test.ts', filter));
 }
 
 function listFiles(folder) {

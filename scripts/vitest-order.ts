@@ -8,6 +8,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/install': 250,
   'integration/pull-request-restore': 240,
   'integration/nodes-move': 200,
+  'integration/dashboard': 200,
   'integration/swarm': 190,
   'integration/nodes-data': 150,
   'integration/nodes': 150,

@@ -1,0 +1,90 @@
+// Opens pages of the dashboard in Chromium and records everything that a page must never do.
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { delimiter, join } from 'node:path';
+import type { AxeResults } from 'axe-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
+import type { SampleFleet } from './sample-fleet.ts';
+
+export interface PageOptions {
+  /** The default is the operator's token. With `none`, the page starts signed out. */
+  readonly token?: 'operator' | 'readOnly' | 'none';
+  readonly theme?: 'light' | 'dark';
+  readonly phone?: boolean;
+  /** Console errors that the test provokes, such as `/status of 404/`. */
+  readonly allowErrors?: RegExp;
+  /** Runs before the page loads, for example to intercept a route with `page.route`. */
+  readonly prepare?: (page: Page) => Promise<unknown>;
+}
+
+export interface WatchedPage {
+  readonly page: Page;
+  /** Console errors, exceptions, violations of the content security policy and requests to other hosts. */
+  readonly problems: readonly string[];
+}
+
+export function launchBrowser(): Promise<Browser> {
+  const folders = (process.env['PATH'] ?? '').split(delimiter);
+  const candidates = ['chromium', 'chromium-browser'].flatMap((name) => folders.map((folder) => join(folder, name)));
+  const executablePath = process.env['WINDLASS_CHROMIUM'] ?? candidates.find((file) => existsSync(file));
+  if (executablePath === undefined)
+    throw new Error('chromium is not on PATH\n  help: install it, or set WINDLASS_CHROMIUM to its path');
+  const args = ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update'];
+  // The browser cannot resolve any name, so neither it nor a page reaches another host.
+  args.push('--disable-sync', '--no-first-run', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1');
+  return chromium.launch({ executablePath, args });
+}
+
+/** Opens `route`, such as `/backups`, in a new browser profile. Close it with `page.context().close()`. */
+export async function openPage(
+  browser: Browser,
+  sample: SampleFleet,
+  route: string,
+  { token = 'operator', theme = 'light', phone = false, allowErrors, prepare }: PageOptions = {},
+): Promise<WatchedPage> {
+  const context = await browser.newContext({
+    viewport: phone ? { width: 375, height: 740 } : { width: 1360, height: 860 },
+    colorScheme: theme,
+    reducedMotion: 'reduce',
+    locale: 'en-GB',
+    timezoneId: 'UTC',
+    permissions: ['clipboard-read', 'clipboard-write'],
+  });
+  context.setDefaultTimeout(30_000);
+  const page = await context.newPage();
+  const problems: string[] = [];
+  // Chromium reports a violation of the content security policy as a console error.
+  page.on('console', (message) => {
+    const text = message.text();
+    const isAllowed = allowErrors?.test(text) && !text.includes('Content Security Policy');
+    if (message.type() === 'error' && !isAllowed) problems.push(`console: ${text} (${message.location().url})`);
+  });
+  page.on('pageerror', (error) => problems.push(`exception: ${error.stack ?? error.message}`));
+  page.on('request', (request) => {
+    const url = request.url();
+    if (!url.startsWith('data:') && new URL(url).origin !== sample.url) problems.push(`request to ${url}`);
+  });
+  await prepare?.(page);
+  if (token === 'none') await page.goto(`${sample.url}/#${route}`);
+  else {
+    await page.goto(`${sample.url}/#token=${sample.tokens[token]}`);
+    await page.waitForURL((url) => !url.hash.includes('token='));
+    if (route !== '/') await page.goto(`${sample.url}/#${route}`);
+  }
+  return { page, problems };
+}
+
+/** Runs axe-core's rules for WCAG 2.1 AA and its best practices. Returns one line for each failing element. */
+export async function findAccessibilityViolations(page: Page): Promise<readonly string[]> {
+  // Evaluating the source is not subject to the content security policy, unlike a script tag.
+  await page.evaluate(readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'));
+  const violations = await page.evaluate<AxeResults['violations']>(
+    'axe.run({ preload: false, resultTypes: ["violations"] }).then((results) => results.violations)',
+  );
+  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`));
+}
+
+/** Returns how many pixels the page is wider than the window. */
+export function measureOverflow(page: Page): Promise<number> {
+  return page.evaluate<number>('document.documentElement.scrollWidth - document.documentElement.clientWidth');
+}

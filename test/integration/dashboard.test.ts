@@ -1,0 +1,12 @@
+// The dashboard in Chromium, against a real controller. The suites share one file because they share that controller.
+import { expect, it } from 'vitest';
+import { setUpDashboard } from '../browser/dashboard.ts';
+
+const ui = setUpDashboard();
+
+it('loads nothing from other hosts and is accessible before signing in', async () => {
+  const page = await ui.open('/', { token: 'none' });
+  await page.getByRole('button', { name: 'Sign in' }).waitFor();
+  expect(await page.title()).toContain('Windlass');
+  await ui.checkLayout(page, 'signed-out');
+});
