@@ -63,6 +63,8 @@ async function main(): Promise<number> {
       (await import('./bootstrap/forge.ts')).connectForge(url, { env: process.env, readCredential }),
     checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),
     bundled: async () => readBundledApps(),
+    env: process.env,
+    connect: async (server) => (await import('./bootstrap/remote.ts')).connectToServer(server),
     stop: stop.signal,
     forceStop: abort.signal,
     onCommand: (command) => {

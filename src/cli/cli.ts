@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import type { Clone } from '../app/clone/clone-service.ts';
+import type { SharedServices } from '../app/remote/shared-services.ts';
 import { oneLine } from '../core/escape-text.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
@@ -14,11 +15,13 @@ import {
   listCommandNames,
   type OpenedApp,
   type RawObjectSource,
+  type ServerOptions,
 } from './command.ts';
 import { EXIT } from './exit-codes.ts';
 import { formatCommandHelp, formatGroupHelp, formatHelp, GLOBAL_FLAGS } from './help.ts';
 import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
+import { type Environment, readCredentials, selectServer } from './remote.ts';
 import { type AddressSources, resolveStackArguments } from './stack-arguments.ts';
 
 export interface CliOptions extends AddressSources {
@@ -31,6 +34,9 @@ export interface CliOptions extends AddressSources {
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
+  /** Supplies WINDLASS_SERVER and the credentials for it. */
+  readonly env?: Environment;
+  readonly connect?: (server: ServerOptions) => Promise<SharedServices>;
   readonly stop: AbortSignal;
   readonly forceStop: AbortSignal;
   /** Called once the command is identified, before it runs. */
@@ -63,19 +69,24 @@ export async function runCli(options: CliOptions): Promise<number> {
           : `-o takes ${outputs.join(' or ')}, not ${output}`,
       );
     checkArity(command, args);
+    const server = selectServer(command, flags, options.env ?? {});
     const open: CommandContext['open'] = (needs = 'source', overrides = {}) => {
+      if (server !== null) throw new Error(`${command.path.join(' ')} opened the local state despite --server`);
       opened ??= options.open({ ...flags, ...overrides }, needs);
       return opened;
     };
     // A read-only command stops when its output pipe closes. A command that makes changes runs to completion.
     const stop = command.drains ? options.stop : AbortSignal.any([options.stop, io.closed]);
+    const remote = server === null ? null : await connect(options, server, flags, stop);
     const code = await command.run({
       io,
-      ...(await resolveStackArguments(command, { flags, args }, options)),
+      ...(await resolveStackArguments(command, { flags, args }, options, remote)),
       json: output === 'json',
       commands: COMMANDS,
       open,
       openApp: async (needs) => (await open(needs)).app,
+      openServices: async (needs) => remote ?? (await open(needs)).app,
+      isRemote: remote !== null,
       ...(options.rawObjects ? { rawObjects: options.rawObjects } : {}),
       ...(options.clone ? { clone: options.clone } : {}),
       hasState: async () => (await options.hasState?.(flags)) ?? false,
@@ -97,6 +108,13 @@ export async function runCli(options: CliOptions): Promise<number> {
       () => {},
     );
   }
+}
+
+async function connect(options: CliOptions, address: string, flags: Flags, stop: AbortSignal): Promise<SharedServices> {
+  const { io, env = {} } = options;
+  if (!options.connect) throw new UsageError('--server is not available in this program');
+  io.sanitiseAllOutput();
+  return options.connect({ address, ...(await readCredentials(flags, env)), warn: (line) => io.log(line), stop });
 }
 
 type Route =

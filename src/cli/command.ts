@@ -4,6 +4,7 @@ import type { App } from '../app/app.ts';
 import type { Call } from '../app/call.ts';
 import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
+import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
@@ -42,6 +43,17 @@ export interface OpenedApp {
   close(): Promise<void>;
 }
 
+/** How to reach the controller that `--server` names. */
+export interface ServerOptions {
+  readonly address: string;
+  readonly token: string;
+  /** Certificate authorities in PEM format. */
+  readonly ca?: string;
+  readonly warn: (line: string) => void;
+  /** Cancels the requests of methods that take no `Call`. */
+  readonly stop: AbortSignal;
+}
+
 export interface CommandContext {
   readonly io: Io;
   readonly flags: Flags;
@@ -54,6 +66,10 @@ export interface CommandContext {
   open(needs?: RequiredResources, overrides?: Flags): Promise<OpenedApp>;
   /** Like `open`, but returns only the app. */
   openApp(needs?: RequiredResources): Promise<App>;
+  /** Like `openApp`, but with `--server` it returns the services of that controller and opens nothing here. */
+  openServices(needs?: RequiredResources): Promise<SharedServices>;
+  /** True with `--server` or WINDLASS_SERVER. */
+  readonly isRemote: boolean;
   /** Loads the git object reader without opening a state directory. Absent if the caller provides no reader. */
   readonly rawObjects?: () => Promise<RawObjectSource>;
   /** Opens the clone that contains the current directory. Throws CLONE_REFUSED outside a git work tree. */
@@ -94,6 +110,10 @@ export interface Command {
   readonly outputs?: readonly string[];
   /** Set for commands that make changes: the first signal lets running steps finish instead of cancelling them. */
   readonly drains?: boolean;
+  /** Set for commands that work with `--server`, through `openServices`. All others refuse it. */
+  readonly remote?: boolean;
+  /** The command's flags that are refused with `--server`. */
+  readonly localFlags?: readonly string[];
   /** Whether an argument in the place of a stack is a file, which is then passed on as written. */
   isFileArgument?(arg: string): Promise<boolean>;
   /** Returns the exit code, or throws a Fault or UsageError. Import heavy modules here to keep startup fast. */

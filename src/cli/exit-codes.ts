@@ -1,6 +1,6 @@
 // The process exit codes, and the mapping from faults and plan errors to them.
 
-import type { PlanView } from '../app/deployments/plan.ts';
+import type { PlanOutline } from '../app/deployments/plan-outline.ts';
 import type { PassProblem } from '../app/system/run-controller.ts';
 import type { Fault } from '../core/fault.ts';
 
@@ -22,7 +22,7 @@ export function toExitCode(fault: Fault): number {
 }
 
 /** Returns the exit code for the plan's errors, or 0 if it has none. An invalid spec outranks a stack's fault. */
-export function getPlanExitCode(view: PlanView): number {
+export function getPlanExitCode(view: PlanOutline): number {
   if (view.rejection) return toExitCode(view.rejection);
   if (isInvalid(view)) return EXIT.usage;
   const refused = view.evaluations.find((stack) => stack.kind === 'refused');
@@ -30,7 +30,7 @@ export function getPlanExitCode(view: PlanView): number {
 }
 
 /** Returns the exit code after an apply. The other stacks were deployed, so an invalid one is an ordinary failure. */
-export function getApplyExitCode(view: PlanView): number {
+export function getApplyExitCode(view: PlanOutline): number {
   return isInvalid(view) ? EXIT.failed : getPlanExitCode(view);
 }
 
@@ -41,6 +41,6 @@ export function getPassExitCode(problems: readonly PassProblem[]): number {
   return problems.length > 0 ? EXIT.changes : EXIT.done;
 }
 
-const isInvalid = (view: PlanView): boolean =>
+const isInvalid = (view: PlanOutline): boolean =>
   view.evaluations.some((stack) => stack.kind === 'invalid') ||
   view.snapshot.fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error');

@@ -1,6 +1,7 @@
 // Generates help text from the command declarations, so that it always matches the parser.
 import type { Command, Flag } from './command.ts';
 import { HELP_SECTIONS, type HelpRow, isInSection } from './help-sections.ts';
+import { SERVER_FLAGS } from './remote.ts';
 import { type Definition, formatDefinitions, measureTerms, wrapShellCommand, wrapText } from './views/wrap.ts';
 
 export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
@@ -23,6 +24,13 @@ export const GLOBAL_FLAGS: Readonly<Record<string, Flag>> = {
   },
   host: { type: 'string', value: 'ADDRESS', help: "the engine of the node local; default: the docker client's" },
   settle: { type: 'string', value: '10s', help: 'how long a stack must stay healthy for a deploy to succeed' },
+  server: { type: 'string', value: 'URL', help: "use a controller's HTTP API; also WINDLASS_SERVER" },
+  'token-file': {
+    type: 'string',
+    value: 'FILE',
+    help: 'the token for --server; also WINDLASS_API_TOKEN_FILE or WINDLASS_API_TOKEN',
+  },
+  'ca-file': { type: 'string', value: 'FILE', help: 'the certificate authority of --server; also WINDLASS_CA_FILE' },
   output: { type: 'string', short: 'o', value: 'json', help: 'machine-readable output format' },
   help: { type: 'boolean', short: 'h', help: 'show help' },
 };
@@ -84,6 +92,7 @@ export function formatCommandHelp(command: Command): string {
   const outputs = command.outputs ?? ['json'];
   const globalFlags = Object.entries(GLOBAL_FLAGS)
     .filter(([name]) => name !== 'output' || outputs.length > 0)
+    .filter(([name]) => command.remote || !SERVER_FLAGS.includes(name))
     .map(([name, flag]): [string, Flag] =>
       name === 'output' ? [name, { ...flag, value: outputs.join('|') }] : [name, flag],
     );

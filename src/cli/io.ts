@@ -30,6 +30,10 @@ const ESCAPES =
 const stripControlCharacters = (text: string): string =>
   text.replace(ESCAPES, (match) => (match.length > 1 ? match : ''));
 
+/** JSON.stringify leaves some control characters as they are. Escaping them keeps the value. */
+const escapeControlCharacters = (json: string): string =>
+  json.replace(ESCAPES, (match) => `\\u${match.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
 export class Io implements Painter {
   /** Colours text for stderr. `paint` colours text for stdout. */
   readonly stderrPainter: Painter;
@@ -42,6 +46,7 @@ export class Io implements Painter {
   readonly #colour: { readonly out: boolean; readonly err: boolean };
   readonly #closedStreams = new Set<NodeJS.WriteStream>();
   #structuredLog: Log | null = null;
+  #sanitisesPipes = false;
 
   constructor(streams: Streams, { redact = (text) => text, env = process.env }: IoOptions = {}) {
     this.#out = streams.out;
@@ -93,12 +98,17 @@ export class Io implements Painter {
   }
 
   json(value: unknown): void {
-    this.print(JSON.stringify(this.#redactDeep(value), null, 2));
+    this.#printJson(JSON.stringify(this.#redactDeep(value), null, 2));
   }
 
   /** Prints a value as a single line of JSON, for streaming output. */
   jsonLine(value: unknown): void {
-    this.print(JSON.stringify(this.#redactDeep(value)));
+    this.#printJson(JSON.stringify(this.#redactDeep(value)));
+  }
+
+  /** Also removes control characters from a piped stdout, for output that comes from another machine. */
+  sanitiseAllOutput(): void {
+    this.#sanitisesPipes = true;
   }
 
   /** Writes a message to stderr. Only a structured log shows `fields`. */
@@ -160,9 +170,14 @@ export class Io implements Painter {
     }
   }
 
+  #printJson(json: string): void {
+    this.print(this.#sanitisesPipes ? escapeControlCharacters(json) : json);
+  }
+
   #write(stream: NodeJS.WriteStream, text: string): void {
     if (this.#closedStreams.has(stream)) return;
-    const redacted = this.#redact(text);
+    // Nothing is painted for a pipe, so any colour in it comes from outside.
+    const redacted = this.#redact(this.#sanitisesPipes && !stream.isTTY ? text.replace(ESCAPES, '') : text);
     // Always sanitise stderr, because people read it even when it is redirected. Piped stdout stays unchanged.
     stream.write(`${stream.isTTY || stream === this.#err ? stripControlCharacters(redacted) : redacted}\n`);
   }

@@ -1,4 +1,5 @@
 // Replaces the stack addresses on a command line (`root`, `NAME@NODE`, bare names) with stack IDs before the command runs.
+import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { AddressOptions } from '../app/stacks/address.ts';
 import { Fault } from '../core/fault.ts';
 import { parseStackAddress, STACK_ADDRESS } from '../core/state/stack-address.ts';
@@ -26,6 +27,7 @@ export async function resolveStackArguments(
   command: Command,
   { flags, args }: CommandInput,
   sources: AddressSources,
+  remote: SharedServices | null = null,
 ): Promise<CommandInput> {
   // A request is signed as written, and often away from the controller, where only `root` needs its state.
   const isRequest = command.path[0] === 'request';
@@ -37,6 +39,8 @@ export async function resolveStackArguments(
     const address = selectedNode === undefined || written.includes('@') ? written : `${written}@${selectedNode}`;
     const { name, node } = parseStackAddress(address);
     const literal = isRequest || node === null ? address : formatStackId(name, node);
+    if (remote && (name === 'root' || node === null))
+      return remote.stacks.resolveAddress({ address, ...chooseOptions(command, flags) });
     if (name !== 'root') {
       if (isRequest || node !== null) return [literal];
       hasNodes ??= sources.hasNodes?.(flags) ?? Promise.resolve(false);

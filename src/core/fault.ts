@@ -149,6 +149,14 @@ export const FAULTS = {
     retry: 'manual',
     help: 'the repository contains something that Windlass does not support; fix the item named above',
   },
+  API_UNREACHABLE: {
+    retry: 'retry',
+    help: 'check that the controller runs and listens at the address of --server; for a private certificate authority, pass --ca-file',
+  },
+  API_BAD_RESPONSE: {
+    retry: 'manual',
+    help: "give --server the address at which the controller's dashboard opens, including the scheme and any path of a reverse proxy",
+  },
   FORGE_UNREACHABLE: {
     retry: 'retry',
     help: "check the forge's address, its certificate and the network; deploys do not wait for the forge",

@@ -28,7 +28,8 @@ const DEADLINE_MS = 30_000;
 const MAX_OUTPUT_BYTES = 256 * 1024;
 const MAX_REASON_LENGTH = 400;
 /** These unlock Windlass's own secrets, so no helper needs them. */
-const WITHHELD_VARIABLE = /^(?:WINDLASS_(?:AGE_KEY|VAULT_TOKEN|SOURCE_PASSWORD|SECRET_.*)|SOPS_AGE_KEY)$/;
+const WITHHELD_VARIABLE =
+  /^(?:WINDLASS_(?:AGE_KEY|API_.*TOKEN|WEBHOOK_SECRET|VAULT_TOKEN|SOURCE_PASSWORD|SECRET_.*)|SOPS_AGE_KEY)$/;
 const SECRET_VARIABLE = /TOKEN|SECRET|PASSWORD|PASSPHRASE|_KEY$/i;
 
 /** Throws only if the signal is aborted. */

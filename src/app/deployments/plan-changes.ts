@@ -1,7 +1,7 @@
 // Counts the changes in a plan.
 
 import type { Change } from '../../core/diff/change.ts';
-import type { PlanView } from './plan.ts';
+import type { PlanOutline } from './plan-outline.ts';
 
 const CHANGE_VERBS = [
   'create',
@@ -25,7 +25,7 @@ const toChangeVerb = (change: Change): string =>
       : change.repair;
 
 /** Counts the plan's changes by verb, in display order. */
-export function countChanges(view: PlanView): ReadonlyMap<string, number> {
+export function countChanges(view: PlanOutline): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   const add = (verb: string, count: number): void => {
     if (count > 0) counts.set(verb, (counts.get(verb) ?? 0) + count);
@@ -36,11 +36,11 @@ export function countChanges(view: PlanView): ReadonlyMap<string, number> {
   return new Map([...counts].sort(([a], [b]) => CHANGE_VERBS.indexOf(a) - CHANGE_VERBS.indexOf(b)));
 }
 
-export const willDeploy = ({ work }: PlanView, stack: string): boolean => work.some(({ name }) => name === stack);
+export const willDeploy = ({ work }: PlanOutline, stack: string): boolean => work.some(({ name }) => name === stack);
 
 /** Returns true if the plan changes anything on the engine, as opposed to only recording deploys. */
-export function hasChanges(view: PlanView): boolean {
+export function hasChanges(view: PlanOutline): boolean {
   return countChanges(view).size > 0 || view.interrupted.size > 0;
 }
 
-export const hasWork = (view: PlanView): boolean => view.work.length > 0 || hasChanges(view);
+export const hasWork = (view: PlanOutline): boolean => view.work.length > 0 || hasChanges(view);

@@ -52,7 +52,7 @@ export interface PlanResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-export const listUnknownOnNode = ({ unknown }: PlanView, node: string): readonly string[] =>
+export const listUnknownOnNode = ({ unknown }: Pick<PlanView, 'unknown'>, node: string): readonly string[] =>
   unknown.filter((name) => getNodeName(name) === node).sort();
 
 /** Maps each stack that an apply skipped to the error that caused it. */

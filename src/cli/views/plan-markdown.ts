@@ -1,6 +1,6 @@
 // Formats a plan for `-o markdown`, with the renderer that the controller uses for pull requests.
 
-import type { PlanView } from '../../app/deployments/plan.ts';
+import type { PlanOutline } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import type { Fault } from '../../core/fault.ts';
 import { code, joinBlocks } from '../../core/markdown/markdown.ts';
@@ -17,13 +17,13 @@ const toDiagnostic = ({ code, message, help, data }: Fault): Diagnostic => ({
   help: typeof data['cure'] === 'string' ? data['cure'] : help,
 });
 
-const describeHooks = (view: PlanView, stack: string): string[] =>
+const describeHooks = (view: PlanOutline, stack: string): string[] =>
   (view.hooks.get(stack) ?? []).map(
     ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
   );
 
 /** Returns null for a stack that is in sync. */
-function reportStack(view: PlanView, stack: PlanView['evaluations'][number]): StackReport | null {
+function reportStack(view: PlanOutline, stack: PlanOutline['evaluations'][number]): StackReport | null {
   const { name } = stack;
   if (stack.kind === 'invalid') return { name, outcome: 'invalid', diagnostics: stack.diagnostics };
   if (stack.kind === 'refused') {
@@ -41,7 +41,7 @@ function reportStack(view: PlanView, stack: PlanView['evaluations'][number]): St
   return { name, outcome: hasChanges ? 'changed' : 'unchanged', diff, warnings: diff.warnings, notes };
 }
 
-function reportRemovals(view: PlanView): StackReport[] {
+function reportRemovals(view: PlanOutline): StackReport[] {
   const { removable, kept } = view.prunePlan;
   return [
     ...removable.map(({ stack }): StackReport => {
@@ -62,7 +62,7 @@ function reportRemovals(view: PlanView): StackReport[] {
   ];
 }
 
-export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanView): string {
+export function formatPlanAsMarkdown(io: Pick<Io, 'redact'>, view: PlanOutline): string {
   const { snapshot, prunePlan, rejection, digest } = view;
   const stacks = view.evaluations.flatMap((stack) => reportStack(view, stack) ?? []);
   const warnings = [...view.interrupted].map(([stack, work]) => `${stack} first finishes: ${work.join(', ')}`);

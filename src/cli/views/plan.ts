@@ -1,7 +1,7 @@
 // Formats a plan as text: the changes to each stack, a count of unchanged stacks, a summary and the digest.
 
-import type { PlanView } from '../../app/deployments/plan.ts';
 import { countChanges, willDeploy } from '../../app/deployments/plan-changes.ts';
+import type { HandoverOutline, PlanOutline, Waiting } from '../../app/deployments/plan-outline.ts';
 import { listUnknownOnNode } from '../../app/deployments/plan-result.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { formatStackDiff } from '../../core/plan/format.ts';
@@ -11,12 +11,11 @@ import type { Hold } from '../../core/state/applied.ts';
 import { formatRevision } from '../../core/state/revision.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import type { Outcome } from '../../core/status/outcome.ts';
 import type { Painter } from '../io.ts';
 import { formatDiagnostic } from './diagnostic.ts';
 import { formatFault } from './fault.ts';
 
-export function formatPlan(io: Painter, view: PlanView): string {
+export function formatPlan(io: Painter, view: PlanOutline): string {
   const lines: string[] = [
     `revision ${formatRevision(view.snapshot.revision)}  ${oneLine(view.snapshot.revision.subject)}`,
     '',
@@ -99,7 +98,7 @@ export function formatPlan(io: Painter, view: PlanView): string {
 }
 
 /** States when a stack is uninstalled if another stack takes over from it. Other uninstalls run last. */
-function formatHandover(view: PlanView, stack: string): string {
+function formatHandover(view: PlanOutline, stack: string): string {
   const handover = view.handovers.find(({ predecessor: outgoing }) => outgoing.stack === stack);
   if (handover === undefined) return '';
   if (getNodeName(handover.successor) !== getNodeName(stack))
@@ -114,21 +113,17 @@ export const formatRetainedStack = (stack: string, byRequest: readonly string[])
     ? `${stack}: created by a request and not declared in git; kept until you run \`windlass prune ${stack}\``
     : `${stack}: removed from git; kept because of prune: false until you run \`windlass prune ${stack}\``;
 
-export const formatPostponedHandover = ({
-  predecessor: outgoing,
-  successor,
-  resource,
-}: PlanView['handovers'][number]): string =>
+export const formatPostponedHandover = ({ predecessor: outgoing, successor, resource }: HandoverOutline): string =>
   `left ${outgoing.stack} running: ${successor}, which takes over its ${resource}, was not deployed`;
 
 /** Lists the hook phases before and after a change, in execution order. */
-export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanView['hooks']['get']>>): string[] =>
+export const formatPhases = (io: Painter, hooks: NonNullable<ReturnType<PlanOutline['hooks']['get']>>): string[] =>
   hooks.flatMap(({ phase, when, actions }) => [
     `    ${io.paint('cyan', `hook ${phase}`)} ${when} the change`,
     ...actions.map((action, index) => `      ${index + 1}. ${oneLine(action)}`),
   ]);
 
-const formatHooks = (io: Painter, view: PlanView, stack: string): string[] =>
+const formatHooks = (io: Painter, view: PlanOutline, stack: string): string[] =>
   formatPhases(io, view.hooks.get(stack) ?? []);
 
 export const formatLostHooks = (io: Painter, lost: string | undefined): string[] =>
@@ -137,7 +132,7 @@ export const formatLostHooks = (io: Painter, lost: string | undefined): string[]
 export const formatRemoved = ({ stack, message }: RunRecord): string =>
   `uninstalled ${stack}; its volumes are kept${message === '' ? '' : `; ${oneLine(message)}`}`;
 
-function formatSummary(view: PlanView): string {
+function formatSummary(view: PlanOutline): string {
   const parts = [...countChanges(view)].map(([verb, count]) => `${count} to ${verb}`);
   if (view.interrupted.size > 0) parts.push(`${plural(view.interrupted.size, 'interrupted stack')} to finish`);
   const unchanged = view.work.filter((stack) => stack.diff.changes.length === 0);
@@ -155,10 +150,10 @@ function formatSummary(view: PlanView): string {
   return `Plan: ${parts.length > 0 ? parts.join(', ') : 'nothing to do'}${view.digest ? `; digest ${view.digest}` : ''}`;
 }
 
-function formatWaiting(io: Painter, outcome: Outcome | undefined): string[] {
+function formatWaiting(io: Painter, outcome: Waiting | undefined): string[] {
   if (outcome === undefined) return [];
   const until =
-    outcome.kind === 'outside-window' && outcome.nextOpenMs > 0
+    outcome.kind === 'outside-window' && outcome.nextOpenMs
       ? ` until ${new Date(outcome.nextOpenMs).toISOString()}`
       : '';
   const reason =

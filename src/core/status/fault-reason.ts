@@ -110,6 +110,8 @@ export const FAULT_REASONS = {
   REMOTE_FAILED: 'Failed',
   STATUS_UNKNOWN: 'Failed',
   NOT_FOUND: 'Failed',
+  API_UNREACHABLE: 'Failed',
+  API_BAD_RESPONSE: 'Failed',
   FORGE_UNREACHABLE: 'Failed',
   FORGE_RATE_LIMITED: 'Failed',
   FORGE_DENIED: 'Failed',

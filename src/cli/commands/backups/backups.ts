@@ -22,6 +22,8 @@ export const backup: Command = {
   usage: 'STACK | --group GROUP',
   example: 'windlass backup shop',
   arity: [0, 1],
+  remote: true,
+  localFlags: ['group'],
   flags: {
     group: {
       type: 'string',
@@ -30,15 +32,14 @@ export const backup: Command = {
     },
   },
   drains: true,
-  async run({ io, json, flags, args, openApp, call }) {
+  async run({ io, json, flags, args, openApp, openServices, call }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
-    const app = await openApp();
     const result =
       group === undefined
-        ? await app.backups.create({ stack: stack ?? '' }, withTransferLine(io, call))
-        : await app.backups.createGroup({ group }, withTransferLine(io, call));
+        ? await (await openServices()).backups.create({ stack: stack ?? '' }, withTransferLine(io, call))
+        : await (await openApp()).backups.createGroup({ group }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.archive);
     return EXIT.done;
@@ -58,6 +59,8 @@ export const list: Command = {
   usage: '[STACK]',
   example: 'windlass backups list shop',
   arity: [0, 1],
+  remote: true,
+  localFlags: ['published'],
   flags: { store: STORE_FLAG, published: PUBLISHED_FLAG },
   async run(context) {
     const { io, json, args } = context;
@@ -105,11 +108,11 @@ export const list: Command = {
 
 /** Reads the local store, or the status document on a machine that has no archives of its own. */
 async function findArchives(context: CommandContext, stack: string | undefined) {
-  const { flags, openApp } = context;
+  const { flags, isRemote, openApp, openServices } = context;
   const store = textFlag(flags, 'store');
   if (store !== undefined && flags['published'])
     throw new UsageError('--published lists only the main store; omit --store');
-  const published = store === undefined ? await findPublishedArchives(context) : null;
+  const published = store === undefined && !isRemote ? await findPublishedArchives(context) : null;
   if (published?.archives) {
     // A clone knows no nodes, so a bare name without archives on `local` stands for the stacks of that name elsewhere.
     const owners = published.archives.flatMap((entry) => (entry.kind === 'archive' ? [entry.stack] : []));
@@ -121,9 +124,10 @@ async function findArchives(context: CommandContext, stack: string | undefined) 
     const emptyMessage = 'the status document lists no archives';
     return { archives, replicas: [], nowMs: Date.now(), emptyMessage, isUnknown: false };
   }
-  const app = await openApp('state');
-  const { isUsed, hasExternalArchives } = await app.system.inspectHost();
-  const isUnknown = published !== null || (store === undefined && !isUsed && !hasExternalArchives);
+  const app = await openServices('state');
+  const host = isRemote ? null : await (await openApp('state')).system.inspectHost();
+  const isUnused = host !== null && !host.isUsed && !host.hasExternalArchives;
+  const isUnknown = published !== null || (store === undefined && isUnused);
   return {
     isUnknown,
     archives: await app.backups.list({ store, stack }),
@@ -162,9 +166,10 @@ export const show: Command = {
   usage: 'ID',
   example: 'windlass backups show 4be1c2d0c7f1',
   arity: [1, 1],
+  remote: true,
   flags: { store: STORE_FLAG },
-  async run({ io, json, flags, args, openApp }) {
-    const app = await openApp('state');
+  async run({ io, json, flags, args, openServices }) {
+    const app = await openServices('state');
     const { result, details: read } = await app.backups.show({ store: textFlag(flags, 'store'), id: args[0] ?? '' });
     const { signedBy } = result;
     if (json) {

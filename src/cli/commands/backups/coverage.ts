@@ -14,8 +14,9 @@ export const coverage: Command = {
   usage: '[STACK]',
   example: 'windlass backups coverage shop',
   arity: [0, 1],
-  async run({ io, json, args: [stack], openApp, call }) {
-    const app = await openApp();
+  remote: true,
+  async run({ io, json, args: [stack], openServices, call }) {
+    const app = await openServices();
     const results = await app.backups.coverage({ stack }, call);
     const rows = results.flatMap(({ stack, mounts }) =>
       mounts.map(({ service, target, status, reason, source }) =>

@@ -16,8 +16,9 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass diff shop',
   arity: [1, 1],
-  async run({ io, json, args: [stack = ''], openApp }) {
-    const { result, details } = await (await openApp('state')).deployments.diff({ stack, withFiles: !json });
+  remote: true,
+  async run({ io, json, args: [stack = ''], openServices }) {
+    const { result, details } = await (await openServices('state')).deployments.diff({ stack, withFiles: !json });
     const { evaluation, files } = details;
     if (json && result) io.json(result);
     if (evaluation.kind === 'invalid') {

@@ -12,6 +12,8 @@ export const command: Command = {
   usage: '[STACK…]',
   example: 'windlass plan --detailed-exitcode --source https://git.example.org/fleet.git',
   arity: [0, 10_000],
+  remote: true,
+  localFlags: ['out'],
   outputs: ['json', 'markdown'],
   flags: {
     out: { type: 'string', value: 'FILE', help: 'save the plan for `windlass apply FILE`' },
@@ -22,8 +24,8 @@ export const command: Command = {
     node: { type: 'string', value: 'NAME', help: 'plan only the stacks of this node' },
     steps: { type: 'boolean', help: 'also show every step of every stack' },
   },
-  async run({ io, json, flags, args, openApp }) {
-    const app = await openApp();
+  async run({ io, json, flags, args, openServices }) {
+    const app = await openServices();
     const { result, details } = await app.deployments.plan({
       stacks: args,
       node: textFlag(flags, 'node'),

@@ -18,6 +18,8 @@ export const command: Command = {
   usage: 'STACK | --all',
   example: 'windlass reconcile shop --wait',
   arity: [0, 1],
+  remote: true,
+  localFlags: ['verbose'],
   drains: true,
   flags: {
     all: { type: 'boolean', help: 'reconcile every stack' },
@@ -25,11 +27,11 @@ export const command: Command = {
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args: stacks, openApp, call }) {
+  async run({ io, json, flags, args: stacks, openServices, call }) {
     if (stacks.length === 0 && !flags['all']) throw new UsageError('specify a stack or --all');
     if (stacks.length > 0 && flags['all']) throw new UsageError('specify either a stack or --all, not both');
     const input = { stacks, wait: flags['wait'] === true, timeoutMs: durationFlag(flags, 'timeout', 5 * 60_000) };
-    const app = await openApp('state');
+    const app = await openServices('state');
     const { result, details } = await app.deployments.reconcile(input, {
       ...call,
       progress: await createProgressObserver(io, flags),

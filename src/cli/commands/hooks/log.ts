@@ -12,10 +12,11 @@ export const log: Command = {
   usage: 'STACK PHASE [ACTION]',
   example: 'windlass hooks log sso post_update 1',
   arity: [2, 3],
-  async run({ io, json, args, openApp }) {
+  remote: true,
+  async run({ io, json, args, openServices }) {
     const [stack = '', phaseName = '', action] = args;
     const phase = parseHookPhase(phaseName);
-    const app = await openApp('state');
+    const app = await openServices('state');
     const selected = await app.hooks.logs({ stack, phase, action });
     if (json) io.json(selected);
     else if (selected.length === 0) io.log(`${phase} of ${stack} has not run`);

@@ -13,9 +13,10 @@ export const show: Command = {
   usage: 'STACK [PHASE]',
   example: 'windlass hooks show sso post_update',
   arity: [1, 2],
-  async run({ io, json, args: [stack = '', phaseName], openApp }) {
+  remote: true,
+  async run({ io, json, args: [stack = '', phaseName], openServices }) {
     const phase = phaseName === undefined ? undefined : parseHookPhase(phaseName);
-    const sequences = await (await openApp('state')).hooks.show({ stack, phase });
+    const sequences = await (await openServices('state')).hooks.show({ stack, phase });
     if (json) io.json(sequences);
     else if (sequences.length > 0) io.print(formatSequences(io, sequences));
     else io.log(`${stack} has no ${phase === undefined ? '' : `${phase} `}hooks`);
@@ -30,9 +31,10 @@ export const graph: Command = {
   usage: 'STACK PHASE',
   example: 'windlass hooks graph sso post_update > post_update.mmd',
   arity: [2, 2],
-  async run({ io, json, args: [stack = '', phaseName = ''], openApp }) {
+  remote: true,
+  async run({ io, json, args: [stack = '', phaseName = ''], openServices }) {
     const phase = parseHookPhase(phaseName);
-    const chart = await (await openApp('state')).hooks.graph({ stack, phase });
+    const chart = await (await openServices('state')).hooks.graph({ stack, phase });
     if (json) io.json(chart);
     else if (chart) io.print(renderMermaid(chart).trimEnd());
     if (!chart) io.log(`${stack} has no ${phase} hooks`);

@@ -15,6 +15,8 @@ export const command: Command = {
   usage: '[ID]',
   example: 'windlass requests purge-shop-2026-12-01-1f2e',
   arity: [0, 1],
+  remote: true,
+  localFlags: ['published'],
   flags: {
     receipt: {
       type: 'boolean',
@@ -23,16 +25,16 @@ export const command: Command = {
     published: PUBLISHED_FLAG,
   },
   async run(context) {
-    const { io, json, flags, args, openApp } = context;
+    const { io, json, flags, args, openServices } = context;
     const [id] = args;
     if (flags['receipt'] === true && id === undefined) throw new UsageError('--receipt requires a request ID');
-    const exitCode = await showPublishedRequests(context, id);
+    const exitCode = context.isRemote ? null : await showPublishedRequests(context, id);
     if (exitCode !== null) return exitCode;
     if (flags['receipt'] === true && id !== undefined) {
-      io.json(await (await openApp('state')).requests.receipt({ id }));
+      io.json(await (await openServices('state')).requests.receipt({ id }));
       return EXIT.done;
     }
-    const app = await openApp();
+    const app = await openServices();
     const requests = await app.requests.list({ id });
     if (id !== undefined && requests.length === 0) {
       io.log(`request ${id} not found`);

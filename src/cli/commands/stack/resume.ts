@@ -8,8 +8,9 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass resume shop',
   arity: [1, 1],
-  async run({ io, json, args, openApp }) {
-    const app = await openApp('state');
+  remote: true,
+  async run({ io, json, args, openServices }) {
+    const app = await openServices('state');
     const stack = args[0] ?? '';
     const result = await app.stacks.resume({ stack });
     const { lifted } = result;

@@ -11,6 +11,7 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass suspend shop --reason "maintenance" --until 2h',
   arity: [1, 1],
+  remote: true,
   flags: {
     reason: { type: 'string', value: 'TEXT', help: "the reason, shown in the stack's status" },
     until: {
@@ -19,11 +20,11 @@ export const command: Command = {
       help: 'an ISO time or a duration from now; default: until `windlass resume`',
     },
   },
-  async run({ io, json, flags, args, openApp }) {
+  async run({ io, json, flags, args, openServices }) {
     const reason = textFlag(flags, 'reason') ?? '';
     if (reason.length > MAX_REASON_LENGTH)
       throw new UsageError(`--reason takes at most ${MAX_REASON_LENGTH} characters`);
-    const app = await openApp('state');
+    const app = await openServices('state');
     const stack = args[0] ?? '';
     const untilMs = parseUntil(textFlag(flags, 'until'), app.system.nowMs());
     const { result, details } = await app.stacks.suspend({ stack, reason, untilMs });

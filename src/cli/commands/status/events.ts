@@ -14,13 +14,14 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass events --follow',
   arity: [0, 1],
+  remote: true,
   flags: {
     follow: { type: 'boolean', short: 'f', help: 'keep printing new events' },
     limit: { type: 'string', value: '50', help: 'number of recent events to show' },
   },
-  async run({ io, json, flags, args, openApp, call }) {
+  async run({ io, json, flags, args, openServices, call }) {
     const input = { stack: args[0], limit: countFlag(flags, 'limit', 50) };
-    const { stacks } = await openApp('state');
+    const { stacks } = await openServices('state');
     const printEvent = (event: StackEvent): void => {
       if (json) io.jsonLine(event);
       else {

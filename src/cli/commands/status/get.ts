@@ -11,12 +11,13 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass get shop',
   arity: [0, 1],
+  remote: true,
   flags: { node: { type: 'string', value: 'NAME', help: 'list only the stacks of this node' } },
-  async run({ io, json, flags, args: [stack], openApp }) {
+  async run({ io, json, flags, args: [stack], openServices }) {
     const node = textFlag(flags, 'node');
     if (stack !== undefined && node !== undefined)
       throw new UsageError('--node filters the list; name one stack as NAME@NODE instead');
-    const app = await openApp('state');
+    const app = await openServices('state');
     if (stack === undefined) {
       const stacks = await app.stacks.list({ node });
       if (json) io.json(stacks);

@@ -15,10 +15,11 @@ export const command: Command = {
   usage: '[STACK]',
   example: 'windlass history shop --limit 5',
   arity: [0, 1],
+  remote: true,
   flags: { limit: { type: 'string', value: '20', help: 'maximum number of runs to show' } },
-  async run({ io, json, flags, args, openApp }) {
+  async run({ io, json, flags, args, openServices }) {
     const limit = countFlag(flags, 'limit', 20);
-    const app = await openApp('state');
+    const app = await openServices('state');
     const runs = await app.stacks.history({ stack: args[0], limit });
     if (json) io.json(runs);
     else if (runs.length === 0) io.log('no runs yet');

@@ -12,6 +12,7 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass wait shop --for Ready --timeout 2m',
   arity: [1, 1],
+  remote: true,
   flags: {
     for: { type: 'string', value: 'CONDITION', help: `one of ${CONDITION_TYPES.join(', ')}; default Ready` },
     timeout: { type: 'string', value: '5m', help: 'how long to wait' },
@@ -21,7 +22,7 @@ export const command: Command = {
       help: 'require the condition at this commit; `head` is the latest commit',
     },
   },
-  async run({ io, json, flags, args, openApp, call }) {
+  async run({ io, json, flags, args, openServices, call }) {
     const input = textFlag(flags, 'for') ?? 'Ready';
     const type = CONDITION_TYPES.find((candidate) => candidate.toLowerCase() === input.toLowerCase());
     if (!type) throw new UsageError(`--for takes one of ${CONDITION_TYPES.join(', ')}, not ${input}`);
@@ -30,7 +31,7 @@ export const command: Command = {
       throw new UsageError(`--revision takes a commit id or \`head\`, not ${revisionFlag}`);
     const timeoutMs = durationFlag(flags, 'timeout', 5 * 60_000);
     const stack = args[0] ?? '';
-    const app = await openApp('state');
+    const app = await openServices('state');
     const condition = await app.stacks.wait({ stack, type, timeoutMs, revision: revisionFlag ?? null }, call);
     if (condition) {
       if (json) io.json(condition);

@@ -14,8 +14,9 @@ export const list: Command = {
   usage: '',
   example: 'windlass nodes list -o json',
   arity: [0, 0],
-  async run({ io, json, openApp }) {
-    const nodes = await (await openApp('state')).nodes.list();
+  remote: true,
+  async run({ io, json, openServices }) {
+    const nodes = await (await openServices('state')).nodes.list();
     if (json) io.json(nodes);
     else {
       io.print(formatNodes(nodes, io.width));

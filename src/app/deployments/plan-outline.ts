@@ -1,0 +1,71 @@
+// The part of a plan that its views and its exit code need. It leaves out the resolved stacks, which contain secrets.
+
+import type { StackDiff } from '../../core/diff/change.ts';
+import type { Fault } from '../../core/fault.ts';
+import type { Diagnostic } from '../../core/spec/diagnostic.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { Revision } from '../../core/state/revision.ts';
+import type { HookPreview } from '../../operations/hooks/due-phases.ts';
+
+export interface EvaluatedOutline {
+  readonly kind: 'evaluated';
+  readonly name: string;
+  readonly diff: StackDiff;
+  /** Not null if the last deploy is unfinished. */
+  readonly attempt: object | null;
+}
+
+/** `Failure` is a Fault, except while the outline travels as JSON. */
+export type StackOutline<Failure = Fault> =
+  | EvaluatedOutline
+  | { readonly kind: 'invalid'; readonly name: string; readonly diagnostics: readonly Diagnostic[] }
+  | {
+      readonly kind: 'refused';
+      readonly name: string;
+      readonly fault: Failure;
+      readonly evaluated: { readonly diff: StackDiff } | null;
+    };
+
+interface NamedStack {
+  readonly stack: string;
+}
+
+export interface HandoverOutline {
+  readonly predecessor: NamedStack;
+  readonly successor: string;
+  readonly resource: string;
+}
+
+/** Every `PlanView` is one, and describes the fields. */
+export interface PlanOutline {
+  readonly snapshot: {
+    readonly revision: Pick<Revision, 'ref' | 'commit' | 'subject'>;
+    readonly fleet: { readonly diagnostics: readonly Diagnostic[]; readonly stacks: { readonly size: number } };
+  };
+  readonly evaluations: readonly StackOutline[];
+  readonly work: readonly EvaluatedOutline[];
+  readonly waiting: ReadonlyMap<string, Waiting>;
+  readonly held: ReadonlyMap<string, Hold>;
+  readonly interrupted: ReadonlyMap<string, readonly string[]>;
+  readonly rejection: Fault | null;
+  readonly unreachable: ReadonlyMap<string, Fault>;
+  readonly unknown: readonly string[];
+  readonly hooks: ReadonlyMap<string, readonly HookPreview[]>;
+  readonly lostHooks: ReadonlyMap<string, string>;
+  readonly prunePlan: {
+    readonly removable: readonly NamedStack[];
+    readonly kept: readonly NamedStack[];
+    readonly guard: string | null;
+    readonly digest: string;
+  };
+  readonly byRequest: readonly string[];
+  readonly handovers: readonly HandoverOutline[];
+  readonly digest: string;
+}
+
+/** Why a stack waits: for the stack `provider`, or for its deploy window. */
+export interface Waiting {
+  readonly kind: string;
+  readonly provider?: string;
+  readonly nextOpenMs?: number;
+}
