@@ -36,6 +36,7 @@ import { watchSchedule } from './watch/cron.ts';
 import { poll } from './watch/poll.ts';
 import { findGitDirectory, watchPushes } from './watch/push.ts';
 import { watchTriggers } from './watch/triggers.ts';
+import { type WebhookInbox, watchWebhooks } from './watch/webhook.ts';
 
 export interface ControllerOptions {
   readonly deps: Dependencies;
@@ -43,6 +44,8 @@ export interface ControllerOptions {
   readonly pollMs: number | null;
   /** The times of additional fetches, each followed by a full resync. */
   readonly schedule?: ZonedSchedule;
+  /** Each delivery causes a fetch. If `pollMs` is null, it only updates the pull requests. */
+  readonly webhooks?: WebhookInbox;
   /** The interval of the full resync, which runs regardless of events. */
   readonly intervalMs: number;
   /** Returns the observer that logs the progress of a stack's deploy. */
@@ -235,6 +238,20 @@ export class Controller {
       );
     }
     await this.#refresh('start');
+    const { webhooks } = this.#options;
+    const target = { idle: () => this.#source.idle(), fetch: () => this.#fetchOnWebhook() };
+    if (webhooks) this.#loops.push(watchWebhooks(clock, webhooks, signal, target));
+  }
+
+  /** Returns false if the source was unreachable. */
+  async #fetchOnWebhook(): Promise<boolean> {
+    // A schedule has replaced polling, and a fetch would deploy the commit before its time.
+    if (this.#options.pollMs === null) {
+      await this.#pullRequests?.run();
+      return true;
+    }
+    await this.#refresh('webhook');
+    return this.#source.isReachable;
   }
 
   async #createPullRequestReporter(): Promise<PullRequestReporter | null> {
