@@ -21,6 +21,7 @@ import { rollBackStack } from './deployments/rollback.ts';
 import { expose, exposeDetailed, exposeUnredacted } from './expose.ts';
 import { getHookLogs } from './hooks/logs.ts';
 import { runHooks } from './hooks/run.ts';
+import { getHookRun, listHookRuns } from './hooks/runs.ts';
 import { getHookChart, listHookSequences } from './hooks/sequences.ts';
 import { acceptEngine } from './nodes/accept.ts';
 import { listNodes } from './nodes/list.ts';
@@ -36,7 +37,9 @@ import { listRuns } from './stacks/history.ts';
 import { resumeStack, suspendStack } from './stacks/holds.ts';
 import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
+import { getOverview } from './stacks/overview.ts';
 import { renderStack } from './stacks/render.ts';
+import { listStackServices } from './stacks/services.ts';
 import { listStacks } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
 import { validateFleet } from './stacks/validate.ts';
@@ -72,6 +75,8 @@ export class App {
     this.stacks = {
       list: expose(ctx, listStacks),
       get: expose(ctx, getStack),
+      overview: expose(ctx, getOverview),
+      services: expose(ctx, listStackServices),
       wait: expose(ctx, waitForStack),
       history: expose(ctx, listRuns),
       events: expose(ctx, listEvents),
@@ -105,6 +110,8 @@ export class App {
       graph: expose(ctx, getHookChart),
       run: expose(ctx, runHooks),
       logs: expose(ctx, getHookLogs),
+      listRuns: expose(ctx, listHookRuns),
+      getRun: expose(ctx, getHookRun),
     };
     this.backups = {
       create: expose(ctx, thenPublish(backUpStack)),

@@ -4,7 +4,8 @@ import { type ActionRecord, type ActionResult, actionKey, jobContainerName } fro
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
 import { mayStillBeRunning, recordLeftover, stopLeftover } from './leftovers.ts';
-import { ActionLog } from './log.ts';
+import { withLiveLog } from './live-log.ts';
+import type { ActionLog } from './log.ts';
 import { type ActionContext, type ActionOutcome, cancelled, failed, halted, skipped } from './outcome.ts';
 import { runAction } from './registry.ts';
 import { reapplyCounts, scaleService } from './replica-counts.ts';
@@ -37,8 +38,12 @@ export class ActionRunner {
       return stored;
     }
     if (this.#session.signal.aborted) return cancelled();
+    return withLiveLog(this.#session, action, (log) => this.#runWithRetries(action, log));
+  }
+
+  async #runWithRetries(action: HookAction, log: ActionLog): Promise<ActionOutcome> {
+    const { id } = action;
     const startedAtMs = this.#session.deps.clock.nowMs();
-    const log = new ActionLog(this.#session.deps.redact);
     const onceMarker =
       action.once === 'revision'
         ? this.#session.deps.journal.ranOnce(actionKey(this.#session.state.run, action))

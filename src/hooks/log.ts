@@ -12,6 +12,7 @@ const OVERLAP = 50;
 
 export class ActionLog {
   readonly #redact: (text: string) => string;
+  readonly #onAppend: (() => void) | undefined;
   #head: string[] = [];
   #headBytes = 0;
   #tail: string[] = [];
@@ -22,8 +23,9 @@ export class ActionLog {
   #halted = false;
   #outputError: string | null = null;
 
-  constructor(redact: (text: string) => string) {
+  constructor(redact: (text: string) => string, onAppend?: () => void) {
     this.#redact = redact;
+    this.#onAppend = onAppend;
   }
 
   /** Appends a line of the job's output and handles any signal on it. */
@@ -46,6 +48,7 @@ export class ActionLog {
     const redacted = this.#redact(text);
     for (const line of redacted.split('\n'))
       this.#append(line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)} … [line truncated]` : line);
+    this.#onAppend?.();
   }
 
   /** Discards the signals seen so far, before a retry or before the output is read again from the start. */

@@ -1,5 +1,4 @@
 // Compiles hook actions into a statechart with one state per action, in which every exit goes through `restoring`.
-import { flattenActions, type HookAction } from './action.ts';
 import {
   type ChartNames,
   type ChartState,
@@ -8,6 +7,7 @@ import {
   type Ending,
   type Statechart,
 } from './chart.ts';
+import { type ActionOutline, flattenOutline } from './outline.ts';
 import type { HookPhase } from './phase.ts';
 
 /** The guards and actions that the interpreter must implement. */
@@ -18,7 +18,7 @@ export const RESTORE_ACTOR = 'restore';
 export interface CompileInput {
   readonly stack: string;
   readonly phase: HookPhase;
-  readonly actions: readonly HookAction[];
+  readonly actions: readonly ActionOutline[];
   /** Names of the registered actions. */
   readonly actors: readonly string[];
 }
@@ -56,8 +56,8 @@ export function compileHookChart(input: CompileInput): Statechart {
     },
     states,
   };
-  const stateNames = new Set(flattenActions(input.actions).map((action) => toStateName(action.id)));
-  if (stateNames.size !== flattenActions(input.actions).length) throw new Error('two hook actions have the same ID');
+  const stateNames = new Set(flattenOutline(input.actions).map((action) => toStateName(action.id)));
+  if (stateNames.size !== flattenOutline(input.actions).length) throw new Error('two hook actions have the same ID');
   checkChart(chart, { actors: [...input.actors, RESTORE_ACTOR], guards: CHART_GUARDS, actions: CHART_ACTIONS });
   return chart;
 }
@@ -74,7 +74,7 @@ const exitOnOutcome = (outcome: string, ending: Ending): ChartTransition => ({
 
 function addActionStates(
   states: Record<string, ChartState>,
-  actions: readonly HookAction[],
+  actions: readonly ActionOutline[],
   after: ChartTransition,
 ): void {
   actions.forEach((action, index) => {
@@ -100,8 +100,8 @@ function addActionStates(
       },
     };
     if (action.kind === 'if') {
-      addActionStates(states, action.yes, next);
-      addActionStates(states, action.no, next);
+      addActionStates(states, action.yes ?? [], next);
+      addActionStates(states, action.no ?? [], next);
     }
   });
 }
@@ -110,10 +110,10 @@ function exitOnStop(as: 'cancelled' | 'superseded'): ChartTransition {
   return { ...enterRestoring(as), guard: { type: 'stopped', params: { as } } };
 }
 
-function buildBranchTransitions(action: HookAction, next: ChartTransition): readonly ChartTransition[] {
+function buildBranchTransitions(action: ActionOutline, next: ChartTransition): readonly ChartTransition[] {
   if (action.kind !== 'if') return [];
   return (['yes', 'no'] as const).map((branch) => {
-    const [first] = action[branch];
+    const [first] = action[branch] ?? [];
     return {
       ...(first ? { target: toStateName(first.id) } : next),
       guard: { type: 'branch', params: { is: branch } },

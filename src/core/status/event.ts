@@ -1,4 +1,5 @@
 // Events and run history. Only a change of state produces an event; a reconcile that changes nothing produces none.
+import type { ActionOutline } from '../hook/outline.ts';
 import type { Reason } from './condition.ts';
 
 /** A change of a condition is published under the condition's reason. */
@@ -90,7 +91,13 @@ export interface HookRecord {
   readonly changed?: readonly string[];
   /** How often the phase was resumed after an interruption. */
   readonly resumes: number;
+  /** The whole sequence, from which the run's statechart is compiled again. Absent in older records. */
+  readonly outline?: readonly ActionOutline[];
   readonly actions: readonly {
+    /** Absent in older records. */
+    readonly id?: string;
+    /** The branch that an `if` took. */
+    readonly branch?: 'yes' | 'no';
     readonly name: string;
     readonly result: string;
     readonly message: string;

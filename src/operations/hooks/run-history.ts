@@ -1,5 +1,6 @@
 // Turns finished hook runs into history records and events, and reads their stored logs.
 import { flattenActions } from '../../core/hook/action.ts';
+import { outlineActions } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { describeChangedCount, type HookState, runKey } from '../../core/hook/run-state.ts';
 import type { HookRecord } from '../../core/status/event.ts';
@@ -62,7 +63,10 @@ export function toHookRecord(state: HookState): HookRecord {
     endedAtMs: state.ended?.atMs ?? 0,
     ...(state.changed.length === 0 ? {} : { changed: state.changed.map(describeChangedCount) }),
     resumes: state.resumes,
+    outline: outlineActions(state.actions),
     actions: state.records.map((record) => ({
+      id: record.id,
+      ...(record.branch === null ? {} : { branch: record.branch }),
       name: record.name,
       result: record.result,
       message: record.message,

@@ -1,0 +1,71 @@
+// Describes a stack's deployed commit, its problem and its place among the other stacks, without using the engine.
+
+import { Fault } from '../../core/fault.ts';
+import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
+import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { Condition } from '../../core/status/condition.ts';
+import { findProblem, type StackProblem } from '../../core/status/next-step.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
+import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import type { StackInput } from '../call.ts';
+import { requireStack } from './lookup.ts';
+import { withLiveState } from './status.ts';
+
+export interface RelatedStack {
+  readonly stack: string;
+  /** What declares the relation: `dependsOn`, `integrate.PLUG`, or `nodes` for the order among copies. */
+  readonly via: readonly string[];
+  readonly conditions: readonly Condition[];
+}
+
+export interface StackOverview extends StackInput {
+  /** The deployed commit. Null if the stack was never deployed, or if the commit cannot be read. */
+  readonly commit: { readonly id: string; readonly subject: string; readonly author: string } | null;
+  readonly problem: StackProblem | null;
+  /** Null if the stack's declaration is invalid, absent or cannot be read. */
+  readonly dependencies: readonly RelatedStack[] | null;
+  /** Null if the repository cannot be read. */
+  readonly dependents: readonly RelatedStack[] | null;
+}
+
+function listRelations(stack: LoadedStack): ReadonlyMap<string, readonly string[]> {
+  const providers = [...listDeclaredDependencies(stack), ...(stack.previousCopy ? [stack.previousCopy] : [])];
+  const listKeys = (provider: string): readonly string[] => {
+    const plugs = Object.keys(stack.integrate).filter((plug) => stack.integrate[plug] === provider);
+    if (provider === stack.previousCopy) return ['nodes'];
+    return [...plugs.map((plug) => `integrate.${plug}`), ...(stack.dependsOn.includes(provider) ? ['dependsOn'] : [])];
+  };
+  return new Map(providers.map((provider) => [provider, listKeys(provider)]));
+}
+
+/** The stored status must be shown even if git cannot be read. */
+function ignoreFault(error: unknown): null {
+  if (error instanceof Fault) return null;
+  throw error;
+}
+
+/** Throws NOT_FOUND for an unknown stack. */
+export async function getOverview(ctx: OperationContext, { stack }: StackInput): Promise<StackOverview> {
+  const { store, source } = ctx.deps;
+  const applied = store.applied(stack);
+  if (!applied && store.conditions(stack).length === 0) await requireStack(ctx, stack);
+  const commit = applied && (await source.commit(applied.revision).catch(ignoreFault));
+  const stacks = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks;
+  const unrestored = findUnrestoredReplicas(ctx);
+  const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
+  const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
+  const declared = stacks?.get(stack);
+  return {
+    stack,
+    commit: commit && { id: commit.id, subject: commit.subject, author: commit.author },
+    problem: findProblem(stack, readConditions(stack), store.attempt(stack)?.lastFault?.code),
+    dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
+    dependents: stacks
+      ? [...stacks.values()].flatMap((other) => {
+          const via = listRelations(other).get(stack);
+          return via ? [relate(other.name, via)] : [];
+        })
+      : null,
+  };
+}

@@ -1,0 +1,72 @@
+// Finds what is wrong with a stack, and what the operator can do about it.
+
+import { FAULTS, type FaultCode } from '../fault.ts';
+import type { Condition, ConditionType, Reason } from './condition.ts';
+import { FAULT_REASONS } from './fault-reason.ts';
+
+export interface StackProblem extends Pick<Condition, 'reason' | 'message' | 'sinceMs'> {
+  /** The condition that reports the problem. */
+  readonly condition: ConditionType;
+  /** `info` means that the stack waits as intended, for example because it is suspended. */
+  readonly level: 'info' | 'warning' | 'error';
+  readonly help: string;
+  readonly isRetrying: boolean;
+}
+
+const WAITING: ReadonlySet<Reason> = new Set(['Suspended', 'Stopped', 'Held', 'OutsideWindow']);
+const IN_PROGRESS: ReadonlySet<Reason> = new Set(['Progressing', 'BackingUp', 'Superseded', 'Unknown']);
+
+/** The help for reasons that no error code explains. `STACK` stands for the stack's ID. */
+const NEXT_STEPS: Partial<Record<Reason, string>> = {
+  InvalidSpec: 'correct the stack in git; `windlass validate` shows the position of the error',
+  RenderFailed: 'supply the missing value or correct the template; `windlass render STACK` shows the error',
+  DependencyCycle: 'remove one of the `dependsOn` or `integrate` entries that form the cycle',
+  DependencyNotReady: 'fix the stack that this one waits for; this one is then reconciled automatically',
+  Suspended: 'run `windlass resume STACK`, or remove `suspend` from its stack.yaml',
+  Stopped: 'run `windlass stack start STACK`',
+  Held: 'check that the data is as it should be, then run `windlass resume STACK`',
+  OutsideWindow: 'wait for the next deploy window, or run `windlass apply STACK`',
+  PruneGuarded: 'review and confirm the removals with `windlass prune`',
+  RolledBack: 'push a commit that fixes the stack, or run `windlass resume STACK` to try the same one again',
+  DriftDetected: 'review the differences with `windlass diff STACK`; `windlass apply STACK` repairs them',
+  PersistentDrift: 'look for another tool that changes the containers, or set `drift: warn`',
+};
+
+function findHelp(reason: Reason, lastFaultCode: string | undefined): string {
+  const codes = (Object.keys(FAULT_REASONS) as FaultCode[]).filter((code) => FAULT_REASONS[code] === reason);
+  const lastFault = codes.find((code) => code === lastFaultCode);
+  if (lastFault) return FAULTS[lastFault].help;
+  // The help of one code would mislead if the reason has many causes.
+  const [first] = reason === 'Failed' || reason === 'Conflict' ? [] : codes;
+  return (
+    NEXT_STEPS[reason] ?? (first ? FAULTS[first].help : 'run `windlass plan STACK` for the full error and its help')
+  );
+}
+
+/** Returns null if the stack is ready and in sync, or on its way there. */
+export function findProblem(
+  stack: string,
+  conditions: readonly Condition[],
+  lastFaultCode?: string,
+): StackProblem | null {
+  const find = (type: ConditionType, status?: Condition['status']) =>
+    conditions.find((condition) => condition.type === type && (status ?? condition.status) === condition.status);
+  const ready = find('Ready');
+  const drifted = find('Drifted', 'True');
+  const cause =
+    (ready && ready.status !== 'True' && !IN_PROGRESS.has(ready.reason) ? ready : undefined) ??
+    find('Verified', 'False') ??
+    (drifted?.reason === 'DriftIgnored' ? undefined : drifted);
+  if (!cause) return null;
+  const { type, reason, message, sinceMs } = cause;
+  const isWarning = type !== 'Ready' || reason === 'DependencyNotReady';
+  return {
+    condition: type,
+    level: WAITING.has(reason) ? 'info' : isWarning ? 'warning' : 'error',
+    reason,
+    message,
+    sinceMs,
+    help: findHelp(reason, lastFaultCode).replace(/\bSTACK\b/g, () => stack),
+    isRetrying: find('Reconciling', 'True')?.reason === 'Retrying',
+  };
+}
