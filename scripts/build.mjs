@@ -1,10 +1,12 @@
 // Compiles src/ into dist/: separate modules for programs that import the plan engine, and a bundle for the command.
+// The dashboard is bundled into dist/dashboard.
 // `npm run build` also checks the types and loads the result. With --prepare this is npm's `prepare` script,
 // which `npm pack` and installs from git run, possibly on Node.js 20 and without node_modules.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { bundleDashboard } from './bundle-dashboard.mjs';
 import { bundleProgram } from './bundle-program.mjs';
 import { undoNestedGlobalInstall } from './global-git-install.mjs';
 import { ensureDependencies, isPresent, log, main, root, run } from './set-up.mjs';
@@ -40,6 +42,7 @@ await main(async () => {
     return code;
   }
   await bundleProgram(['src/main.ts'], path.join(dist, 'bundle'));
+  await bundleDashboard();
   writeFileSync(entry, LAUNCHER + START);
   chmodSync(entry, 0o755);
   if (!isPrepare) await loadCompiledModules();
@@ -50,7 +53,7 @@ await main(async () => {
 /** Most tests run the sources, so they would miss a module that only fails once compiled. */
 async function loadCompiledModules() {
   for (const file of readdirSync(dist, { recursive: true }))
-    if (file.endsWith('.js') && !['main.js', 'select-node.js'].includes(file))
+    if (file.endsWith('.js') && !file.startsWith('dashboard/') && !['main.js', 'select-node.js'].includes(file))
       await import(pathToFileURL(path.join(dist, file)).href);
   execFileSync(entry, ['catalog', 'show', 'postgres']);
 }

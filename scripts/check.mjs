@@ -4,6 +4,7 @@ import { isPresent, main, projectEnvironment, root } from './set-up.mjs';
 
 const checks = [
   { name: 'types', command: ['tsc', '--project', 'tsconfig.source.json'] },
+  { name: 'dashboard types', command: ['tsc', '--project', 'dashboard/tsconfig.json'] },
   { name: 'lint and format', command: ['biome', 'check', '--colors=off'] },
   { name: 'schemas', command: ['node', 'scripts/schemas.ts', '--check'], needs: ['scripts', 'schemas.ts'] },
 ].filter((check) => check.needs === undefined || isPresent(...check.needs));

@@ -1,0 +1,131 @@
+// Keeps one event stream open, applies its changes to the cached data, and reconnects when it breaks.
+import type { StackSummary } from '../../../src/app/stacks/status.ts';
+import type { StackEvent } from '../../../src/core/status/event.ts';
+import { createStore } from '../store.ts';
+import { readStream } from './client.ts';
+import { loadStacks, queryClient, STACKS_KEY } from './queries.ts';
+
+/** Three missed heartbeats. A connection that a proxy or a sleeping laptop dropped reports no error. */
+const SILENCE_LIMIT_MS = 45_000;
+const CONNECT_LIMIT_MS = 10_000;
+const RETRY_DELAYS_MS = [500, 1_000, 2_000, 5_000, 10_000];
+/** A rollout changes many stacks in a row, and must not cause a request for each. */
+const REFRESH_DELAY_MS = 1_000;
+
+export type Connection =
+  | { readonly state: 'connecting' | 'live' }
+  | { readonly state: 'disconnected'; readonly lastSeenMs: number | null; readonly reason: string };
+
+const connection = createStore<Connection>({ state: 'connecting' });
+export const useConnection = connection.useValue;
+
+interface StackChanges {
+  readonly changed: readonly StackSummary[];
+  readonly removed: readonly string[];
+}
+
+let endRetryDelay = (): void => {};
+export const reconnectNow = (): void => endRetryDelay();
+
+/** Runs until `stop` is aborted. */
+export async function keepConnected(stop: AbortSignal): Promise<void> {
+  connection.set({ state: 'connecting' });
+  let lastSeenMs: number | null = null;
+  let failures = 0;
+  while (!stop.aborted) {
+    const reason = await followStream(stop, () => {
+      lastSeenMs = Date.now();
+      failures = 0;
+    });
+    if (stop.aborted) return;
+    connection.set({ state: 'disconnected', lastSeenMs, reason });
+    // The list is still worth showing if only the stream is refused, as it is beyond the limit of open streams.
+    if (queryClient.getQueryData(STACKS_KEY) === undefined)
+      await fetchStacks().then(
+        () => {
+          lastSeenMs = Date.now();
+        },
+        () => {},
+      );
+    const delayMs = RETRY_DELAYS_MS[Math.min(failures++, RETRY_DELAYS_MS.length - 1)]!;
+    await new Promise<void>((resolve) => {
+      endRetryDelay = resolve;
+      setTimeout(resolve, delayMs * (0.75 + Math.random() / 2));
+    });
+  }
+}
+
+const fetchStacks = () => queryClient.fetchQuery({ queryKey: STACKS_KEY, queryFn: loadStacks, retry: false });
+
+/** Follows one connection, and returns why it ended. */
+async function followStream(stop: AbortSignal, onCurrent: () => void): Promise<string> {
+  const broken = new AbortController();
+  const abortAfter = (ms: number) => setTimeout(() => broken.abort(new Error('the controller does not respond')), ms);
+  let watchdog = abortAfter(CONNECT_LIMIT_MS);
+  let isOpen = false;
+  // The list is loaded after the stream has opened, and changes wait for it, so that none falls between the two.
+  let waiting: StackChanges[] | null = [];
+  const loadCurrentState = async (): Promise<void> => {
+    await fetchStacks();
+    if (broken.signal.aborted) return;
+    for (const changes of waiting ?? []) applyChanges(changes);
+    waiting = null;
+    onCurrent();
+    if (connection.get().state === 'disconnected') void queryClient.invalidateQueries();
+    connection.set({ state: 'live' });
+  };
+  try {
+    await readStream('events/stream', {
+      signal: AbortSignal.any([stop, broken.signal]),
+      onActivity() {
+        clearTimeout(watchdog);
+        watchdog = abortAfter(SILENCE_LIMIT_MS);
+        if (!isOpen) loadCurrentState().catch((error: unknown) => broken.abort(error));
+        else if (waiting === null) onCurrent();
+        isOpen = true;
+      },
+      onMessage({ event, data }) {
+        if (event === 'stacks') {
+          if (waiting) waiting.push(JSON.parse(data));
+          else applyChanges(JSON.parse(data));
+        } else if (event === 'event') scheduleRefresh((JSON.parse(data) as StackEvent).stack);
+        else if (event === 'gap') void queryClient.invalidateQueries();
+      },
+    });
+    return 'the controller closed the connection';
+  } catch (error) {
+    // The browser reports a stream that breaks off as a TypeError without detail.
+    return error instanceof Error && !(error instanceof TypeError) ? error.message : 'the connection was lost';
+  } finally {
+    clearTimeout(watchdog);
+    broken.abort();
+  }
+}
+
+function applyChanges({ changed, removed }: StackChanges): void {
+  queryClient.setQueryData<readonly StackSummary[]>(STACKS_KEY, (stacks = []) => {
+    const byName = new Map(stacks.map((stack) => [stack.name, stack]));
+    for (const stack of changed) byName.set(stack.name, stack);
+    for (const name of removed) byName.delete(name);
+    return [...byName.values()];
+  });
+  for (const name of [...changed.map((stack) => stack.name), ...removed]) scheduleRefresh(name);
+}
+
+const outdatedStacks = new Set<string>();
+
+function scheduleRefresh(stack: string): void {
+  if (outdatedStacks.size === 0) setTimeout(refreshOutdated, REFRESH_DELAY_MS);
+  outdatedStacks.add(stack);
+}
+
+function refreshOutdated(): void {
+  // A response that is under way may predate the change, and cancelling it would starve a slow query.
+  const names = new Set<unknown>([true, ...outdatedStacks]);
+  outdatedStacks.clear();
+  for (const query of queryClient.getQueryCache().findAll({ predicate: ({ meta }) => names.has(meta?.live) })) {
+    const live = query.meta?.live;
+    if (query.state.fetchStatus === 'fetching') scheduleRefresh(typeof live === 'string' ? live : '');
+    else void queryClient.invalidateQueries({ queryKey: query.queryKey, exact: true });
+  }
+}

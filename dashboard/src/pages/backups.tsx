@@ -1,0 +1,6 @@
+// The backups page.
+import { Page } from '../components/page.tsx';
+
+export default function BackupsPage({ archive }: { readonly archive: string | undefined }) {
+  return <Page title={archive ?? 'Backups'} />;
+}

@@ -1,0 +1,112 @@
+// Groups and colours a stack's conditions. The words themselves come from the functions that the CLI uses.
+import type { StackSummary } from '../../../src/app/stacks/status.ts';
+import type { Condition, ConditionType, Reason } from '../../../src/core/status/condition.ts';
+import { formatState } from '../../../src/core/status/format-condition.ts';
+
+export type Tone = 'good' | 'bad' | 'warn' | 'busy' | 'paused' | 'neutral';
+
+/** In the order of the overview: problems first. */
+export const GROUPS = {
+  failing: { label: 'Failing', tone: 'bad' },
+  warning: { label: 'Warning', tone: 'warn' },
+  progressing: { label: 'Progressing', tone: 'busy' },
+  paused: { label: 'On hold', tone: 'paused' },
+  ready: { label: 'Ready', tone: 'good' },
+} as const satisfies Record<string, Appearance>;
+export type Group = keyof typeof GROUPS;
+
+export const HEALTH = {
+  healthy: { label: 'Healthy', tone: 'good' },
+  unhealthy: { label: 'Unhealthy', tone: 'bad' },
+  stopped: { label: 'Stopped', tone: 'paused' },
+  unknown: { label: 'Unknown', tone: 'neutral' },
+} as const satisfies Record<string, Appearance>;
+
+export const SYNC = {
+  synced: { label: 'In sync', tone: 'good' },
+  pending: { label: 'Out of sync', tone: 'warn' },
+  drifted: { label: 'Drifted', tone: 'warn' },
+  unknown: { label: 'Unknown', tone: 'neutral' },
+} as const satisfies Record<string, Appearance>;
+
+export interface Appearance {
+  readonly label: string;
+  readonly tone: Tone;
+}
+
+export interface StackState {
+  readonly group: Group;
+  readonly tone: Tone;
+  /** Such as `Ready` or `Retrying: ImageMissing`. */
+  readonly label: string;
+  readonly message: string;
+  /** Null if the stack has not been reconciled yet. */
+  readonly sinceMs: number | null;
+  readonly health: keyof typeof HEALTH;
+  readonly sync: keyof typeof SYNC;
+}
+
+type StackFacts = Pick<StackSummary, 'conditions' | 'backup'>;
+
+const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
+const WORKING_REASONS: readonly Reason[] = ['Progressing', 'Superseded', 'BackingUp', 'OutsideWindow'];
+/** The stack is not ready for these reasons although it runs what git declares. */
+const RUNTIME_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'BackingUp'];
+
+export const findCondition = ({ conditions }: StackFacts, type: ConditionType): Condition | undefined =>
+  conditions.find((condition) => condition.type === type);
+
+export function describeStack(stack: StackFacts & { readonly revision?: string | null }): StackState {
+  const ready = findCondition(stack, 'Ready');
+  const warning = ready?.status === 'True' ? findWarning(stack) : null;
+  const group = warning ? 'warning' : getGroup(stack, ready);
+  return {
+    group,
+    tone: GROUPS[group].tone,
+    label: formatState(stack.conditions),
+    message: warning?.message ?? ready?.message ?? '',
+    sinceMs: warning?.sinceMs ?? ready?.sinceMs ?? null,
+    health: getHealth(findCondition(stack, 'Healthy')),
+    sync: getSync(ready, findCondition(stack, 'Drifted'), stack.revision),
+  };
+}
+
+function getGroup(stack: StackFacts, ready: Condition | undefined): Group {
+  if (ready === undefined) return 'progressing';
+  if (ready.status === 'True') return 'ready';
+  if (findCondition(stack, 'Stalled')?.status === 'True') return 'failing';
+  if (HOLD_REASONS.includes(ready.reason)) return 'paused';
+  const reconciling = findCondition(stack, 'Reconciling');
+  if (reconciling?.reason === 'Retrying') return 'failing';
+  if (WORKING_REASONS.includes(ready.reason)) return 'progressing';
+  // The stack cannot be observed, or waits for something else.
+  return ready.status === 'Unknown' || reconciling?.status === 'True' ? 'warning' : 'failing';
+}
+
+/** Finds what needs attention in a stack that is ready. */
+function findWarning(stack: StackFacts): { readonly message: string; readonly sinceMs: number } | null {
+  const { failing, overdueSinceMs = null } = stack.backup ?? {};
+  if (failing) return { message: `backup failing: ${failing.message}`, sinceMs: failing.sinceMs };
+  if (overdueSinceMs !== null) return { message: 'backup overdue', sinceMs: overdueSinceMs };
+  const drifted = findCondition(stack, 'Drifted');
+  return drifted?.status === 'True' && drifted.reason !== 'DriftIgnored' ? drifted : null;
+}
+
+function getHealth(healthy: Condition | undefined): StackState['health'] {
+  if (healthy?.status === 'True') return 'healthy';
+  if (healthy?.status === 'False') return healthy.reason === 'Stopped' ? 'stopped' : 'unhealthy';
+  return 'unknown';
+}
+
+function getSync(
+  ready: Condition | undefined,
+  drifted: Condition | undefined,
+  deployed: string | null | undefined,
+): StackState['sync'] {
+  if (drifted?.status === 'True') return 'drifted';
+  if (ready?.status === 'True') return 'synced';
+  if (deployed === null) return 'pending';
+  if (ready?.status !== 'False' || HOLD_REASONS.includes(ready.reason)) return 'unknown';
+  if (RUNTIME_REASONS.includes(ready.reason)) return ready.revision === deployed ? 'synced' : 'unknown';
+  return 'pending';
+}
