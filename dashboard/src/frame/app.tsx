@@ -39,7 +39,7 @@ function Pages() {
               <Route path="/">
                 <OverviewPage />
               </Route>
-              <Route path="/stacks/:id/:tab?/:item?">
+              <Route<{ id: string; tab?: string; item?: string }> path="/stacks/:id/:tab?/:item?">
                 {({ id, tab, item }) => (
                   <StackPage key={id} id={decodeSegment(id)} tab={tab} item={item && decodeSegment(item)} />
                 )}
