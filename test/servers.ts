@@ -22,7 +22,10 @@ export type ServerName =
   | 'docker-compose'
   | 'sshd'
   | 'docker-registry'
-  | 'systemd-analyze';
+  | 'systemd-analyze'
+  | 'ntfy'
+  | 'promtool'
+  | 'aiosmtpd';
 
 export interface Program {
   readonly path: string;
