@@ -1,0 +1,57 @@
+// What the server's handlers receive.
+import type { HttpBindings } from '@hono/node-server';
+import type { Context, Hono } from 'hono';
+import type { App } from '../app/app.ts';
+import type { Log } from '../core/status/log-entry.ts';
+
+export type Role = 'read-only' | 'operator';
+
+/** The token with which a request authenticated, without its value. */
+export interface Caller {
+  readonly name: string;
+  readonly role: Role;
+}
+
+export interface ServerEnv {
+  Bindings: HttpBindings;
+  /** `caller` is set below /api/ and for /metrics. */
+  Variables: { caller: Caller };
+}
+
+export type Router = Hono<ServerEnv>;
+export type RequestContext = Context<ServerEnv>;
+
+export interface StreamMessage {
+  readonly event?: string;
+  readonly id?: string;
+  /** Usually JSON. The sender must have redacted it. */
+  readonly data: string;
+}
+
+export interface EventStream {
+  /** Aborts when the client leaves, reads too slowly or loses its token, and when the server stops. */
+  readonly signal: AbortSignal;
+  /** Never waits or throws. A client that falls too far behind is disconnected. */
+  send(message: StreamMessage): void;
+  /** Resolves when the client has caught up or the stream has ended. A sender of a large backlog should await it. */
+  drained(): Promise<void>;
+}
+
+export interface ServerContext {
+  readonly app: App;
+  readonly version: string;
+  /** Writes to the controller's log, redacted. */
+  readonly log: Log;
+  readonly redact: (text: string) => string;
+  /** Aborts when the controller begins to shut down. Pass it as the `stop` of a `Call`. */
+  readonly stop: AbortSignal;
+  /** Aborts on a forced shutdown. Pass it as the `signal` of a `Call` that makes changes. */
+  readonly forceStop: AbortSignal;
+  /** Returns the current webhook secrets: none if it is unset or unreadable, and several during a rotation. */
+  readonly readWebhookSecrets: () => readonly string[];
+  /**
+   * Responds with server-sent events until `produce` ends, and adds heartbeats. An error of `produce` is sent as the
+   * event `error`. Throws a 503 if too many streams are open.
+   */
+  readonly openStream: (request: RequestContext, produce: (stream: EventStream) => Promise<void>) => Response;
+}

@@ -1,0 +1,47 @@
+// The server's limits. docs/api.md lists them.
+
+export interface Rate {
+  readonly perSecond: number;
+  readonly burst: number;
+}
+
+export interface Limits {
+  /** The webhook has a limit of its own. */
+  readonly bodyBytes: number;
+  readonly headerBytes: number;
+  /** The time to send the headers, and to finish a TLS handshake. */
+  readonly headersMs: number;
+  /** The time to send the whole request. */
+  readonly requestMs: number;
+  /** A client that accepts no part of its response for this long is disconnected. */
+  readonly stalledMs: number;
+  /** For each token and client address. */
+  readonly tokenRate: Rate;
+  /** For the failed authentications of each client address. */
+  readonly failureRate: Rate;
+  readonly connections: number;
+  /** Authenticated requests in progress, streams included. */
+  readonly requests: number;
+  readonly streams: number;
+  /** The unsent data at which a stream's client is disconnected. */
+  readonly streamBufferBytes: number;
+  readonly heartbeatMs: number;
+}
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+export const LIMITS: Limits = {
+  bodyBytes: 64 * KIB,
+  headerBytes: 16 * KIB,
+  headersMs: 10_000,
+  requestMs: 30_000,
+  stalledMs: 30_000,
+  tokenRate: { perSecond: 50, burst: 300 },
+  failureRate: { perSecond: 5, burst: 100 },
+  connections: 512,
+  requests: 384,
+  streams: 100,
+  streamBufferBytes: 2 * MIB,
+  heartbeatMs: 15_000,
+};

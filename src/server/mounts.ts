@@ -1,0 +1,4 @@
+// Lists the routes. Below /api/ and for /metrics, the router first checks the token, role, origin and limits.
+import type { Router, ServerContext } from './context.ts';
+
+export const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [];

@@ -1,0 +1,110 @@
+// Starts and stops the controller's HTTP server.
+import { createServer, type Server, type ServerOptions } from 'node:http';
+import { getRequestListener } from '@hono/node-server';
+import type { App } from '../app/app.ts';
+import { formatListenAddress, type ListenAddress } from '../core/spec/listen-address.ts';
+import type { Log } from '../core/status/log-entry.ts';
+import { Connections } from './connections.ts';
+import type { ServerContext } from './context.ts';
+import { LIMITS, type Limits } from './limits.ts';
+import { listen } from './listen.ts';
+import { createRouter, type RouterOptions } from './router.ts';
+import { createSecretReader } from './secret-reader.ts';
+import { DEFAULT_HEADERS } from './security-headers.ts';
+import type { ServerSettings } from './settings.ts';
+import { Streams } from './streams.ts';
+import { createTlsServer } from './tls.ts';
+import { NO_TOKEN_HELP, Tokens } from './tokens.ts';
+
+/** The time for the last responses to reach their clients when the server closes. */
+const CLOSE_GRACE_MS = 1_000;
+
+export interface StartOptions
+  extends Pick<ServerContext, 'version' | 'log' | 'redact' | 'stop' | 'forceStop'>,
+    Pick<RouterOptions, 'dashboardDirectory' | 'mount'> {
+  readonly app: App;
+  readonly settings: ServerSettings;
+  /** Registers a secret value for `redact`. */
+  readonly hide: (value: string) => void;
+  readonly limits?: Partial<Limits>;
+}
+
+export interface RunningServer {
+  /** For example `http://127.0.0.1:8470` or `unix:/run/windlass/api.sock`. */
+  readonly url: string;
+  /** Ends the streams, waits for the handlers that are running, and closes all connections. */
+  close(): Promise<void>;
+}
+
+/** Throws LISTEN_FAILED. Once the server listens, its failures are only logged. */
+export async function startServer(options: StartOptions): Promise<RunningServer> {
+  const { app, version, redact, hide, settings, forceStop } = options;
+  const log: Log = (entry) => options.log({ ...entry, message: redact(entry.message) });
+  const limits = { ...LIMITS, ...options.limits };
+  const closing = new AbortController();
+  const stop = AbortSignal.any([options.stop, closing.signal]);
+  const tokens = new Tokens(settings.tokens, { log, hide });
+  const connections = new Connections(limits.connections);
+  const streams = new Streams({ limits, tokens, connections, stop, log, redact });
+  const { webhookSecret, publicUrl } = settings;
+  const readWebhookSecrets = webhookSecret ? createSecretReader(webhookSecret, 'secret', { log, hide }) : () => [];
+  const router = createRouter(
+    { app, version, log, redact, stop, forceStop, readWebhookSecrets, openStream: streams.open },
+    { ...options, tokens, limits, connections, publicUrl },
+  );
+
+  const httpOptions: ServerOptions = {
+    maxHeaderSize: limits.headerBytes,
+    headersTimeout: limits.headersMs,
+    requestTimeout: limits.requestMs,
+    connectionsCheckingInterval: limits.headersMs / 10,
+  };
+  const server: Server = settings.tls
+    ? createTlsServer(settings.tls, { ...httpOptions, handshakeTimeout: limits.headersMs }, { log, hide })
+    : createServer(httpOptions);
+  const handlers = new Set<Promise<Response>>();
+  const respond = getRequestListener(
+    (request, env) => {
+      const handler = Promise.resolve(router.fetch(request, env)).finally(() => handlers.delete(handler));
+      handlers.add(handler);
+      return handler;
+    },
+    // The rest of the controller uses the standard Request and Response. HTTP/1.0 health checks send no host.
+    { overrideGlobalObjects: false, hostname: 'localhost' },
+  );
+  server.on('connection', (socket) => connections.add(socket));
+  server.on('request', (incoming, outgoing) => {
+    for (const [name, value] of DEFAULT_HEADERS) outgoing.setHeader(name, value);
+    // A quiet connection is fine while a handler works, but not while data waits for the client.
+    outgoing.setTimeout(limits.stalledMs, () => {
+      if (outgoing.writableLength > 0) incoming.socket.destroy();
+    });
+    respond(incoming, outgoing).catch(() => incoming.socket.destroy());
+  });
+  const address = await listen(server, settings.listen);
+  server.on('error', (error) => log({ level: 'error', message: `the HTTP server failed: ${error.message}` }));
+
+  const url = `${'path' in address ? '' : settings.tls ? 'https://' : 'http://'}${formatListenAddress(address)}`;
+  log({ level: 'info', message: `listening on ${url}` });
+  if (!settings.tls && !isLocal(address))
+    log({
+      level: 'warning',
+      message: `${url} is plain HTTP beyond loopback, so tokens can be read on the network; set api.tls, or use a reverse proxy with TLS`,
+    });
+  if (settings.tokens.length === 0)
+    log({ level: 'warning', message: `no API token is set, so all requests for data are refused; ${NO_TOKEN_HELP}` });
+
+  return {
+    url,
+    async close() {
+      closing.abort();
+      const closed = new Promise((resolve) => server.close(resolve));
+      const timer = setTimeout(() => connections.destroyAll(), CLOSE_GRACE_MS);
+      // An action, such as a backup, must end before the state is closed.
+      await Promise.allSettled([closed, ...handlers]);
+      clearTimeout(timer);
+    },
+  };
+}
+
+const isLocal = (address: ListenAddress): boolean => 'path' in address || /^(::ffff:)?127\.|^::1$/.test(address.host);

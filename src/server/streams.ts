@@ -1,0 +1,102 @@
+// Sends server-sent events, within the limits on open streams and on unsent data.
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
+import type { Connections } from './connections.ts';
+import type { EventStream, ServerContext, StreamMessage } from './context.ts';
+import { describeError, type ErrorReporting, refuseBusy } from './errors.ts';
+import type { Limits } from './limits.ts';
+import type { Tokens } from './tokens.ts';
+
+const HEADERS = {
+  'Content-Type': 'text/event-stream; charset=utf-8',
+  'Cache-Control': 'no-store, no-transform',
+  // nginx would otherwise hold events back until its buffer is full.
+  'X-Accel-Buffering': 'no',
+};
+
+export interface StreamOptions extends ErrorReporting {
+  readonly limits: Limits;
+  readonly tokens: Tokens;
+  readonly connections: Connections;
+  readonly stop: AbortSignal;
+}
+
+export class Streams {
+  readonly #options: StreamOptions;
+  readonly #open = new Set<AbortController>();
+
+  constructor(options: StreamOptions) {
+    this.#options = options;
+    options.stop.addEventListener('abort', () => {
+      for (const stream of this.#open) stream.abort();
+    });
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  readonly open: ServerContext['openStream'] = (request, produce) => {
+    const { limits, tokens, connections, stop } = this.#options;
+    if (stop.aborted) throw refuseBusy('the controller is shutting down');
+    if (this.#open.size >= limits.streams) throw refuseBusy(`the limit of ${limits.streams} open streams is reached`);
+    const { incoming, outgoing } = request.env;
+    if (incoming.method === 'HEAD') return new Response(null, { headers: HEADERS });
+
+    const ended = new AbortController();
+    const { signal } = ended;
+    let drain: PromiseWithResolvers<void> | null = null;
+    const onDrain = (): void => {
+      drain?.resolve();
+      drain = null;
+    };
+    const write = (text: string): void => {
+      if (signal.aborted) return;
+      if (outgoing.writableLength <= limits.streamBufferBytes) return void outgoing.write(text);
+      incoming.socket.destroy();
+      ended.abort();
+    };
+    const heartbeat = setInterval(() => {
+      if (tokens.find(incoming.headers.authorization)) write(': heartbeat\n\n');
+      else ended.abort();
+    }, limits.heartbeatMs);
+    signal.addEventListener('abort', () => {
+      clearInterval(heartbeat);
+      onDrain();
+      outgoing.end();
+    });
+    this.#open.add(ended);
+    void connections.protect(request.env).then(() => {
+      this.#open.delete(ended);
+      ended.abort();
+    });
+    outgoing.on('drain', onDrain).writeHead(200, HEADERS);
+    // Some proxies pass on the headers only with the first bytes of the body.
+    write(': connected\n\n');
+
+    const stream: EventStream = {
+      signal,
+      send: (message) => write(formatMessage(message)),
+      drained: async () => {
+        if (signal.aborted || !outgoing.writableNeedDrain) return;
+        drain ??= Promise.withResolvers();
+        await drain.promise;
+      },
+    };
+    void (async () => {
+      try {
+        await produce(stream);
+      } catch (error) {
+        if (!signal.aborted)
+          stream.send({ event: 'error', data: JSON.stringify(describeError(error, this.#options).body) });
+      }
+      ended.abort();
+    })();
+    return RESPONSE_ALREADY_SENT;
+  };
+}
+
+function formatMessage({ event, id, data }: StreamMessage): string {
+  const field = (name: string, value: string | undefined): string =>
+    value === undefined ? '' : `${name}: ${value.replace(/[\r\n]/g, ' ')}\n`;
+  return `${field('event', event)}${field('id', id)}data: ${data.replace(/\r\n?|\n/g, '\ndata: ')}\n\n`;
+}
