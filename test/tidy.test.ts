@@ -22,15 +22,19 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   controller: ['core', 'ports', 'state', 'operations', 'controller', 'engine/observer.ts'],
   app: ['core', 'ports', 'state', 'operations', 'controller', 'engine', 'app'],
   cli: ['core', 'app', 'cli', 'engine/observer.ts', 'engine/observers', 'engine/pipeline.ts', 'engine/digest.ts'],
-  bootstrap: ['core', 'ports', 'adapters', 'state', 'operations', 'app', 'cli/command.ts', 'bootstrap'],
+  server: ['core', 'app', 'server'],
+  bootstrap: ['core', 'ports', 'adapters', 'state', 'operations', 'app', 'server', 'cli/command.ts', 'bootstrap'],
   // Settings are parsed before any adapter is loaded.
-  'bootstrap/settings': ['core', 'cli/command.ts', 'bootstrap/options.ts', 'bootstrap/settings'],
+  'bootstrap/settings': ['core', 'server/settings.ts', 'cli/command.ts', 'bootstrap/options.ts', 'bootstrap/settings'],
   main: ['*'],
 };
 
 /** Libraries that only the listed folders may import. */
 const CONFINED: Record<string, readonly string[]> = {
   pino: ['cli'],
+  hono: ['server'],
+  '@hono': ['server'],
+  'prom-client': ['server'],
   diff: ['core/diff'],
   execa: ['adapters/process'],
   xstate: ['hooks', 'core/request'],

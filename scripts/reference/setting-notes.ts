@@ -42,7 +42,7 @@ const REQUEST: Notes = {
 };
 
 /** The keys whose children get no rows, because their note covers them. */
-export const COLLAPSED_KEYS: readonly string[] = ['api', 'notify', 'hooks', 'archives.replicas'];
+export const COLLAPSED_KEYS: readonly string[] = ['notify', 'hooks', 'archives.replicas'];
 
 export const ACTION_NOTES: Notes = {
   sleep: 'how long to wait',
@@ -146,7 +146,16 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       recipients: 'age recipients that can decrypt the secrets in an archive',
       'restic.passwordFile': 'a file with the password of the repository',
     }),
-    api: UNSUPPORTED,
+    'api.listen': 'turns on the [HTTP server](../api.md); a bare port means loopback',
+    'api.tokenFile': 'holds the operator token',
+    'api.readOnlyTokenFile': 'holds a token that can only read',
+    'api.tokens[].name': 'identifies the token in the events of its actions',
+    'api.tokens[].role': 'an operator can also reconcile, suspend, resume and back up',
+    'api.tokens[].file': 'holds the token',
+    'api.tls.certFile': 'the certificate chain in PEM format',
+    'api.tls.keyFile': 'its private key, not encrypted',
+    'api.webhookSecretFile': 'holds the secret with which the forge signs webhooks',
+    'api.publicUrl': "the dashboard's address, for links in notifications and behind a reverse proxy",
     notify: UNSUPPORTED,
   },
   Fleet: { name: 'the name of the fleet', description: FREE_TEXT, ...under('defaults', STACK_SETTINGS) },

@@ -47,7 +47,8 @@ import { waitForStack } from './stacks/wait.ts';
 import { findController } from './system/controller-link.ts';
 import { runDoctor } from './system/doctor/doctor.ts';
 import { listLocks, unlockStack } from './system/locks.ts';
-import { runController, runControllerOnce } from './system/run-controller.ts';
+import { requireNoController, runController, runControllerOnce } from './system/run-controller.ts';
+import { isControllerReady } from './system/running-controller.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { getTrustStatus } from './trust/status.ts';
@@ -151,6 +152,8 @@ export class App {
       nowMs: (): number => deps.clock.nowMs(),
       inspectHost: exposeUnredacted(ctx, inspectHost),
       controller: expose(ctx, findController),
+      isControllerReady: (): boolean => isControllerReady(ctx),
+      requireNoController: expose(ctx, requireNoController),
       runController: expose(ctx, runController),
       runControllerOnce: expose(ctx, runControllerOnce),
       locks: expose(ctx, listLocks),

@@ -68,8 +68,10 @@ export async function openApp(
       await deps.close();
       throw error;
     });
+  const app = new App(deps);
   return {
-    app: new App(deps),
+    app,
+    startServer: async (lifetime) => (await import('./server.ts')).startConfiguredServer(app, deps, flags, lifetime),
     ...(pollMs === undefined ? {} : { pollMs }),
     ...(intervalMs === undefined ? {} : { intervalMs }),
     ...(schedule === undefined ? {} : { schedule }),

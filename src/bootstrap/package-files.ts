@@ -1,4 +1,4 @@
-// Reads the files that ship with Windlass: its version and the app catalog.
+// Reads the files that ship with Windlass: its version, the app catalog and the dashboard.
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,6 +22,8 @@ export function readBundledApps(): Readonly<Record<string, string>> {
   }
   return texts;
 }
+
+export const findDashboardDirectory = (): string => join(findPackageRoot(), 'dist', 'dashboard');
 
 /** Searches upwards, because this module lies at another depth in a bundle than in src/ and dist/. */
 function findPackageRoot(): string {

@@ -22,5 +22,13 @@ export async function startConfiguredServer(
   // A second controller would otherwise report the first one's port, and not its lock.
   await app.system.requireNoController();
   const { startServer } = await import('../server/server.ts');
-  return startServer({ ...lifetime, app, settings, version, redact, hide, dashboardDirectory: findDashboardDirectory() });
+  return startServer({
+    ...lifetime,
+    app,
+    settings,
+    version,
+    redact,
+    hide,
+    dashboardDirectory: findDashboardDirectory(),
+  });
 }

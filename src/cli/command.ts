@@ -7,6 +7,7 @@ import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { parseDuration } from '../core/spec/duration.ts';
+import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
 import type { ReadOutcome } from '../core/trust/signature/verify-revs.ts';
 import { UsageError } from '../core/usage-error.ts';
@@ -34,12 +35,24 @@ export type RawObjectSource = (gitDir: string, rev: string) => Promise<ReadOutco
  */
 export type RequiredResources = 'source' | 'state' | 'scratch' | 'snapshot';
 
+export interface ServerLifetime {
+  readonly log: Log;
+  readonly stop: AbortSignal;
+  readonly forceStop: AbortSignal;
+}
+
+export interface ServerHandle {
+  close(): Promise<void>;
+}
+
 export interface OpenedApp {
   readonly app: App;
   /** The poll and resync intervals and the schedule, if windlass.yaml sets them. */
   readonly pollMs?: number;
   readonly intervalMs?: number;
   readonly schedule?: ZonedSchedule;
+  /** Starts the HTTP server, or returns null if it is off. */
+  readonly startServer?: (lifetime: ServerLifetime) => Promise<ServerHandle | null>;
   close(): Promise<void>;
 }
 

@@ -350,6 +350,10 @@ export const FAULTS = {
     retry: 'manual',
     help: "run the command on the controller's host, or wait until the controller has published this",
   },
+  LISTEN_FAILED: {
+    retry: 'manual',
+    help: 'check `--listen`, and `api.listen` and `api.tls` in windlass.yaml; `ss -ltnp` shows which program uses a port',
+  },
   NOT_FOUND: { retry: 'manual', help: 'check the name; `windlass get` lists the known stacks' },
   USAGE: { retry: 'manual', help: 'see `windlass --help`' },
 } as const satisfies Record<string, FaultDefinition>;

@@ -4,9 +4,7 @@ import type { HttpBindings } from '@hono/node-server';
 
 /** A TLS socket wraps the accepted one, so only the client's address identifies both. Unix sockets have none. */
 const getKey = (socket: Socket): Socket | string =>
-  socket.remoteAddress === undefined
-    ? socket
-    : `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+  socket.remoteAddress === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
 
 interface Connection {
   readonly socket: Socket;

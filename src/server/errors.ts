@@ -64,7 +64,10 @@ export interface ErrorReporting {
 
 /** The details of a bug go to the log, never to the client. */
 export function describeError(error: unknown, { log, redact }: ErrorReporting): { status: number; body: ErrorBody } {
-  const reply = (status: number, fields: ErrorBody['error']) => ({ status, body: redactJson({ error: fields }, redact) });
+  const reply = (status: number, fields: ErrorBody['error']) => ({
+    status,
+    body: redactJson({ error: fields }, redact),
+  });
   if (error instanceof HttpError)
     return reply(HTTP_STATUSES[error.code], { code: error.code, message: error.message, help: error.help });
   if (error instanceof Fault) {

@@ -11,7 +11,8 @@ export const OPERATOR_TOKEN = 'operator-token-0123456789';
 export const READ_ONLY_TOKEN = 'read-only-token-0123456789';
 export const WEBHOOK_SECRET = 'webhook-secret-0123456789';
 
-export interface TestServerOptions extends Partial<Pick<StartOptions, 'app' | 'limits' | 'mount' | 'dashboardDirectory'>> {
+export interface TestServerOptions
+  extends Partial<Pick<StartOptions, 'app' | 'limits' | 'mount' | 'dashboardDirectory'>> {
   readonly settings?: Partial<ServerSettings>;
 }
 

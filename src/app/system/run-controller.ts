@@ -10,6 +10,7 @@ import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
 import { findController } from './controller-link.ts';
+import { runningControllers } from './running-controller.ts';
 
 export type { PassProblem };
 
@@ -30,7 +31,10 @@ export async function runController(
   const { deps } = ctx;
   const info = (message: string): void => log({ level: 'info', message });
   const controller = createController(ctx, input, log);
+  const running = { controller, isReady: false };
+  runningControllers.set(ctx, running);
   await controller.start();
+  running.isReady = true;
   // The first fetch may choose the ref.
   info(`watching ${deps.source.spec.url} ${deps.source.spec.ref}`);
   if (input.schedule) {
@@ -44,8 +48,10 @@ export async function runController(
   if (signal.aborted) abortWork();
   const ended = AbortSignal.any([stop, controller.replaced]);
   if (!ended.aborted) await once(ended, 'abort');
+  running.isReady = false;
   if (stop.aborted) info(STOPPING);
   await controller.stop();
+  runningControllers.delete(ctx);
   controller.replaced.throwIfAborted();
   info('stopped; `windlass run` resumes any unfinished work');
 }
@@ -80,11 +86,16 @@ export async function runControllerOnce(
   return [...problems, ...firstErrors.values()];
 }
 
-function createController(ctx: OperationContext, input: ControllerInput, log: Log): Controller {
-  const { deps } = ctx;
+/** Throws LOCK_HELD if the state directory has a controller. */
+export function requireNoController(ctx: OperationContext): void {
   const running = findController(ctx);
   if (running)
     throw new Fault('LOCK_HELD', `a controller is already running on this state directory: ${running.owner}`);
+}
+
+function createController(ctx: OperationContext, input: ControllerInput, log: Log): Controller {
+  const { deps } = ctx;
+  requireNoController(ctx);
   void deps.vault?.keepAlive?.((message) => log({ level: 'warning', message: oneLine(deps.redact(message)) }));
   return new Controller({
     deps,

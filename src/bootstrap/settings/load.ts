@@ -88,7 +88,7 @@ function listUnsupported(config: Controller | null): readonly string[] {
           .filter((key) => vault?.[key] !== undefined)
           .map((key) => `vault.${key} without vault.kind: openbao`)),
     ...(vault?.kind === 'sops' ? ['vault.kind: sops (ref+sops works with each kind)'] : []),
-    ...(['api', 'notify'] as const).filter((key) => config[key] !== undefined),
+    ...(['notify'] as const).filter((key) => config[key] !== undefined),
   ];
 }
 

@@ -109,6 +109,7 @@ export const FAULT_REASONS = {
   CLONE_REFUSED: 'Failed',
   REMOTE_FAILED: 'Failed',
   STATUS_UNKNOWN: 'Failed',
+  LISTEN_FAILED: 'Failed',
   NOT_FOUND: 'Failed',
   API_UNREACHABLE: 'Failed',
   API_BAD_RESPONSE: 'Failed',

@@ -26,6 +26,7 @@ export const command: Command = {
     once: { type: 'boolean', help: 'do one pass and exit, for cron or a systemd timer' },
     poll: { type: 'string', value: '60s', help: 'how often to fetch the source' },
     interval: { type: 'string', value: '5m', help: 'how often to resync all stacks' },
+    listen: { type: 'string', value: 'HOST:PORT', help: 'serve the dashboard, API, webhook and metrics here' },
     'log-format': { type: 'string', value: 'text|json', help: 'the format of the log on stderr; default: text' },
   },
   async run({ io, flags, open, call }) {
@@ -36,19 +37,27 @@ export const command: Command = {
       if (durationFlag(flags, name, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
         throw new UsageError(`--${name} must be at least 1s`);
     }
+    if (flags['once'] && flags['listen'] !== undefined)
+      throw new UsageError('--listen has no effect with --once: remove one of them');
     keepHeapSmall();
-    const { app, pollMs, intervalMs = INTERVAL_MS, schedule } = await open();
+    const { app, pollMs, intervalMs = INTERVAL_MS, schedule, startServer } = await open();
     if (flags['once']) return reportPass(await app.system.runControllerOnce({ ...call, onItem: log }), log);
     // A schedule replaces the default polling, which would otherwise deploy every commit before its time.
     const isPolling = schedule === undefined || pollMs !== undefined || flags['poll'] !== undefined;
-    await app.system.runController(
-      {
-        pollMs: isPolling ? durationFlag(flags, 'poll', pollMs ?? POLL_MS) : null,
-        intervalMs: durationFlag(flags, 'interval', intervalMs),
-        ...(schedule && { schedule }),
-      },
-      { ...call, onItem: log },
-    );
+    // The server starts first, so that health probes are answered during recovery and the first fetch.
+    const server = await startServer?.({ log, stop: call.stop, forceStop: call.signal });
+    try {
+      await app.system.runController(
+        {
+          pollMs: isPolling ? durationFlag(flags, 'poll', pollMs ?? POLL_MS) : null,
+          intervalMs: durationFlag(flags, 'interval', intervalMs),
+          ...(schedule && { schedule }),
+        },
+        { ...call, onItem: log },
+      );
+    } finally {
+      await server?.close();
+    }
     return EXIT.done;
   },
 };

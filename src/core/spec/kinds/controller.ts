@@ -305,17 +305,38 @@ const Archives = Type.Object(
   { ...strict, description: 'the archive store' },
 );
 
+const ApiToken = Type.Object(
+  {
+    name: Name,
+    role: Type.Optional(
+      oneOf(['read-only', 'operator'], { description: '`read-only` or `operator`', default: 'read-only' }),
+    ),
+    file: Path,
+  },
+  { ...strict, description: 'a named API token' },
+);
+
 const Api = Type.Object(
   {
     listen: Type.Optional(
       Type.String({
         pattern: '^(?:(?:\\[[0-9a-fA-F:.]+\\]|[A-Za-z0-9.-]*):)?[0-9]{1,5}$|^unix:/[^\\s]{1,200}$',
-        description: 'HOST:PORT or unix:/PATH',
-        default: '127.0.0.1:8470',
+        description: 'PORT, HOST:PORT or unix:/PATH',
       }),
     ),
     tokenFile: Type.Optional(Path),
+    readOnlyTokenFile: Type.Optional(Path),
+    tokens: Type.Optional(Type.Array(ApiToken, { maxItems: 32, description: 'a list of up to 32 named tokens' })),
     webhookSecretFile: Type.Optional(Path),
+    tls: Type.Optional(
+      Type.Object({ certFile: Path, keyFile: Path }, { ...strict, description: 'the certificate and key for HTTPS' }),
+    ),
+    publicUrl: Type.Optional(
+      Type.String({
+        pattern: '^https?://[^\\s?#@/][^\\s?#@]{0,1000}$',
+        description: 'an http or https URL without a query',
+      }),
+    ),
   },
   { ...strict, description: 'the HTTP interface' },
 );
