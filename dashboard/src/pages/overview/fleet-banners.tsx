@@ -1,0 +1,55 @@
+// Shows problems of the source and of nodes, which affect many stacks at once.
+import { Anchor } from '@mantine/core';
+import type { StackSummary } from '../../../../src/app/stacks/status.ts';
+import { plural } from '../../../../src/core/plural.ts';
+import { isPseudoStack } from '../../../../src/core/state/stack-id.ts';
+import type { Reason } from '../../../../src/core/status/condition.ts';
+import { Banner } from '../../components/banner.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { findCondition } from '../../status/stack-status.ts';
+
+const SOURCE_TITLES: Partial<Record<Reason, string>> = {
+  SourceUnreachable: 'The source cannot be fetched',
+  NotVerified: 'The newest commit was refused',
+  HistoryRewritten: 'The history of the source was rewritten',
+};
+
+const NODE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineChanged', 'EngineDuplicate'];
+
+export function FleetBanners({ stacks }: { readonly stacks: readonly StackSummary[] }) {
+  const problems = stacks.flatMap((stack) => {
+    const ready = findCondition(stack, 'Ready');
+    return ready && ready.status !== 'True' ? [{ ...ready, stack }] : [];
+  });
+  const fleet = problems.find(({ stack }) => isPseudoStack(stack.name));
+  // A source problem hides the outages in the fleet's condition, but the stacks still report them.
+  const cutOff = problems.filter(({ stack, reason }) => !isPseudoStack(stack.name) && NODE_REASONS.includes(reason));
+  const nodes = [...new Set(cutOff.map(({ stack }) => stack.node))].sort();
+  const outage = fleet?.status === 'Unknown' ? fleet : cutOff[0];
+  return (
+    <>
+      {fleet?.status === 'False' && (
+        <Banner tone="bad" title={SOURCE_TITLES[fleet.reason] ?? fleet.reason}>
+          <div>{fleet.message}</div>
+          <div aria-live="off">
+            New commits are not deployed. This began <RelativeTime ms={fleet.sinceMs} />.
+          </div>
+        </Banner>
+      )}
+      {outage && (
+        <Banner tone="warn" title={describeOutage(nodes, cutOff.length)}>
+          <div>{outage.message}</div>
+          <Anchor href="#/nodes" inherit>
+            Show the nodes
+          </Anchor>
+        </Banner>
+      )}
+    </>
+  );
+}
+
+function describeOutage(nodes: readonly string[], stacks: number): string {
+  if (nodes.length === 0) return 'A node is not ready';
+  const subject = nodes.length === 1 ? `Node ${nodes[0]} is` : `${nodes.length} nodes are`;
+  return `${subject} not ready, which affects ${plural(stacks, 'stack')}`;
+}
