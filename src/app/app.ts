@@ -29,6 +29,8 @@ import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
+import { useLastFetch } from './serving/fetched-source.ts';
+import { createServingService } from './serving/serving.ts';
 import { listKnownStacks, resolveAddress, resolveRootAlias } from './stacks/address.ts';
 import { checkPullRequest } from './stacks/check.ts';
 import { getStack } from './stacks/details.ts';
@@ -69,10 +71,15 @@ export class App {
   readonly vault;
   readonly nodes;
   readonly system;
+  readonly serving;
+  /** Returns services on the same state that use the last fetch of the source, and never fetch themselves. */
+  readonly withoutFetching: () => App;
 
   constructor(deps: Dependencies) {
     const ctx = new OperationContext(deps);
     ctx.createArchive = createBackupAction(ctx);
+    this.withoutFetching = () => new App({ ...deps, source: useLastFetch(deps.source) });
+    this.serving = createServingService(ctx);
     this.stacks = {
       list: expose(ctx, listStacks),
       get: expose(ctx, getStack),

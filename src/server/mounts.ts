@@ -1,4 +1,5 @@
 // Lists the routes. Below /api/ and for /metrics, the router first checks the token, role, origin and limits.
+import { mountApi } from './api/mount-api.ts';
 import type { Router, ServerContext } from './context.ts';
 
-export const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [];
+export const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [mountApi];

@@ -1,7 +1,10 @@
-// Reconcile triggers: other processes store them to ask the running controller to reconcile now.
+// Reconcile triggers: commands and the API store them to ask the running controller to reconcile now.
 import type { Store } from '../ports/store.ts';
 import type { ReconcileTrigger } from './records/reconcile-trigger.ts';
 import type { ControllerScope } from './scopes/controller.ts';
+
+/** The store's change counter ignores the writes of its own process. */
+const withOwnTriggers = new WeakSet<ControllerScope>();
 
 export class ReconcileTriggers {
   readonly #store: Store;
@@ -15,12 +18,14 @@ export class ReconcileTriggers {
 
   add(trigger: ReconcileTrigger): void {
     this.#scope.pendingTriggers.put(trigger.id, trigger);
+    withOwnTriggers.add(this.#scope);
   }
 
-  /** Returns the pending triggers. It reads nothing unless another process has written since the last call. */
+  /** Returns the pending triggers. It reads nothing unless a trigger may have been added since the last call. */
   listPending(): readonly ReconcileTrigger[] {
     const counter = this.#store.changeCounter();
-    if (counter === this.#lastChangeCounter) return [];
+    const hasOwn = withOwnTriggers.delete(this.#scope);
+    if (!hasOwn && counter === this.#lastChangeCounter) return [];
     this.#lastChangeCounter = counter;
     return this.#scope.pendingTriggers.list();
   }

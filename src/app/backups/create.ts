@@ -13,11 +13,11 @@ import { requireStack } from '../stacks/lookup.ts';
 export async function backUpStack(
   ctx: OperationContext,
   { stack }: StackInput,
-  { signal, note, onTransfer }: Call,
+  { signal, note, onTransfer, trigger }: Call,
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
-  const result = await backup(ctx, stack, { signal, note, onTransfer });
+  const result = await backup(ctx, stack, { signal, note, onTransfer, trigger });
   clearBackupFailures(ctx, stack);
   return result;
 }

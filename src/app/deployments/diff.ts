@@ -9,12 +9,12 @@ import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
-import { createPlan } from './plan.ts';
+import { createPlan, type PlanOptions } from './plan.ts';
 
 /** The differences, the errors of an invalid stack, or null if another error prevented the comparison. */
 export type DiffResult = StackDiff | { readonly stack: string; readonly diagnostics: readonly Diagnostic[] } | null;
 
-export interface DiffInput extends StackInput {
+export interface DiffInput extends StackInput, Pick<PlanOptions, 'acceptedOnly'> {
   /** Also compares the lines of mounted text files. */
   readonly withFiles?: boolean;
 }
@@ -26,9 +26,9 @@ export interface DiffDetails {
 
 export async function diffStack(
   ctx: OperationContext,
-  { stack, withFiles }: DiffInput,
+  { stack, withFiles, acceptedOnly }: DiffInput,
 ): Promise<Detailed<DiffResult, DiffDetails>> {
-  const evaluation = await evaluateStack(ctx, stack);
+  const evaluation = await evaluateStack(ctx, stack, acceptedOnly);
   if (evaluation.kind === 'invalid')
     return { result: { stack, diagnostics: evaluation.diagnostics }, details: { evaluation, files: null } };
   const evaluated = evaluation.kind === 'refused' ? evaluation.evaluated : evaluation;
@@ -37,13 +37,17 @@ export async function diffStack(
 }
 
 /** Throws if the newest commit is rejected, because it then does not define the desired state. */
-export async function evaluateStack(ctx: OperationContext, name: string): Promise<StackEvaluation> {
+export async function evaluateStack(
+  ctx: OperationContext,
+  name: string,
+  acceptedOnly = false,
+): Promise<StackEvaluation> {
   const snapshot = await fetchFleet(ctx);
   const { revisions, observer } = ctx.forStack(name);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
   if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
     return requireEvaluation(name, await revisions.evaluate([name], snapshot, await observer.observe([name])));
-  const { evaluations, rejection } = await createPlan(ctx, [name]);
+  const { evaluations, rejection } = await createPlan(ctx, [name], { acceptedOnly });
   if (rejection) throw rejection;
   return requireEvaluation(name, evaluations);
 }

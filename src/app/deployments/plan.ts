@@ -66,6 +66,8 @@ export interface PlanOptions {
   readonly followsLocalTags?: boolean;
   /** Limits the plan to the stacks of one node. */
   readonly node?: string | undefined;
+  /** Throws the rejection of a commit instead of planning it. The controller's process must not evaluate such a commit. */
+  readonly acceptedOnly?: boolean | undefined;
 }
 
 export async function createPlan(
@@ -77,12 +79,14 @@ export async function createPlan(
     obeysWindows = MANUAL_POLICY.obeysWindows,
     followsLocalTags = true,
     node,
+    acceptedOnly = false,
   }: PlanOptions = {},
 ): Promise<PlanView> {
   const snapshot = await fetchFleet(ctx);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
   // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
   const rejection = await checkRevision(ctx, snapshot.revision.commit);
+  if (rejection && acceptedOnly) throw rejection;
   for (const name of stacks)
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
   if (node !== undefined) assertNodeKnown(ctx, node, declared, stacks);

@@ -2,12 +2,12 @@
 
 import type { OperationContext } from '../../operations/context.ts';
 import type { Detailed } from '../call.ts';
-import { createPlan, type PlanView, previewSteps } from './plan.ts';
+import { createPlan, type PlanOptions, type PlanView, previewSteps } from './plan.ts';
 import { hasWork } from './plan-changes.ts';
 import { type PlanResult, toPlanResult } from './plan-result.ts';
 import { type SavedPlan, savePlan } from './saved-plan.ts';
 
-export interface PlanInput {
+export interface PlanInput extends Pick<PlanOptions, 'acceptedOnly'> {
   /** If empty, the whole fleet is planned. */
   readonly stacks: readonly string[];
   /** Limits the plan to one node. */
@@ -27,9 +27,9 @@ export interface PlanDetails {
 
 export async function previewPlan(
   ctx: OperationContext,
-  { stacks, node, steps }: PlanInput,
+  { stacks, node, steps, acceptedOnly }: PlanInput,
 ): Promise<Detailed<PlanResult, PlanDetails>> {
-  const view = await createPlan(ctx, stacks, { node });
+  const view = await createPlan(ctx, stacks, { node, acceptedOnly });
   return {
     result: toPlanResult(view),
     details: {

@@ -15,7 +15,7 @@ import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
 import { type DrillStatus, getDrillStatus } from '../../operations/restore/drill/drill-schedule.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
-import { identifyStack, listStacks, type StackSummary } from './status.ts';
+import { identifyStack, listStackIds, type StackSummary, summarizeStacks } from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
 export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
@@ -62,7 +62,7 @@ async function listServiceFiles(ctx: OperationContext, name: string): Promise<re
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function getStack(ctx: OperationContext, { stack: name }: StackInput): Promise<StackStatus> {
   const { store } = ctx.deps;
-  const summary = listStacks(ctx).find((stack) => stack.name === name);
+  const [summary] = listStackIds(ctx).includes(name) ? summarizeStacks(ctx, [name]) : [];
   const lastRun = store.runs({ stack: name, limit: 1 })[0] ?? null;
   const live = findInInventory(ctx.deps, name)?.runtime === 'swarm' ? { swarm: await readSwarmStatus(ctx, name) } : {};
   if (!summary) {

@@ -5,11 +5,11 @@ import type { OperationContext } from '../../operations/context.ts';
 import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { fetchFleet } from '../source.ts';
-import { listStacks } from './status.ts';
+import { listStackIds } from './status.ts';
 
 /** Throws NOT_FOUND if the stack is neither in the state nor in the newest commit. */
 export async function requireStack(ctx: OperationContext, name: string): Promise<void> {
-  if (listStacks(ctx).some((status) => status.name === name)) return;
+  if (listStackIds(ctx).includes(name)) return;
   const snapshot = await fetchFleet(ctx);
   if (!snapshot.fleet.stacks.has(name) && !snapshot.fleet.broken.has(name))
     throw createUnknownStackFault(ctx, name, snapshot);

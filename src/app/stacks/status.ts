@@ -27,22 +27,30 @@ export interface StackSummary {
 
 export const identifyStack = (name: string) => ({ name, project: getProjectName(name), node: getNodeName(name) });
 
-export function listStacks(
+export const listStacks = (
   ctx: OperationContext,
   { node }: { readonly node?: string | undefined } = {},
-): readonly StackSummary[] {
+): readonly StackSummary[] => summarizeStacks(ctx, listStackIds(ctx, node));
+
+/** Returns the sorted IDs of the stacks that have a status. Throws if `node` is unknown. */
+export function listStackIds(ctx: OperationContext, node?: string): readonly string[] {
   const { store } = ctx.deps;
-  const conditions = store.allConditions();
-  const withConditions = [...conditions].filter(([, list]) => list.length > 0).map(([name]) => name);
+  const withConditions = [...store.allConditions()].filter(([, list]) => list.length > 0).map(([name]) => name);
   // A hold for a missed restore or a replaced copy does not list a stack on its own. If git declares the stack, it has conditions.
   const held = [...store.allHolds()].filter(([, list]) => !list.every(outlastsDeclaration)).map(([name]) => name);
-  const unrestored = findUnrestoredReplicas(ctx);
   const names = new Set([...withConditions, ...store.allApplied().map((applied) => applied.stack), ...held]);
   const selected = [...names].filter(
     (name) => node === undefined || (getNodeName(name) === node && !isPseudoStack(name)),
   );
   if (node !== undefined && selected.length === 0) requireNode(ctx, node);
-  return selected.sort().map((name) => ({
+  return selected.sort();
+}
+
+export function summarizeStacks(ctx: OperationContext, names: readonly string[]): readonly StackSummary[] {
+  const { store } = ctx.deps;
+  const conditions = store.allConditions();
+  const unrestored = findUnrestoredReplicas(ctx);
+  return names.map((name) => ({
     ...identifyStack(name),
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),

@@ -5,6 +5,8 @@ import type { Reason } from './condition.ts';
 /** A change of a condition is published under the condition's reason. */
 export type EventReason =
   | Reason
+  | 'ActionFailed'
+  | 'ActionRequested'
   | 'BackedUp'
   | 'BackupFailed'
   | 'BackupStands'

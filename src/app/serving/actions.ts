@@ -1,0 +1,65 @@
+// What an operator may do through the controller's API, and the record of it.
+import { FLEET } from '../../controller/fleet-status.ts';
+import { Fault } from '../../core/fault.ts';
+import { getActiveMove } from '../../operations/backup/quiesce.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isMovedHold, isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { StackInput } from '../call.ts';
+import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import { notifyController, triggerReconcile } from '../system/controller-link.ts';
+
+const ACKNOWLEDGE_TIMEOUT_MS = 30_000;
+
+export interface ActionRecord {
+  /** Null for an action on the whole fleet. */
+  readonly stack: string | null;
+  readonly action: string;
+  /** The name of the token. */
+  readonly actor: string;
+  /** Why the action failed. Absent in the record that precedes it. */
+  readonly failure?: string | undefined;
+}
+
+/** Throws if the record cannot be stored, so that no action runs unrecorded. */
+export function recordAction({ deps }: OperationContext, { stack, action, actor, failure }: ActionRecord): void {
+  const subject = `${action} requested through the API by token ${actor}`;
+  publishEvent(deps, {
+    stack: stack ?? FLEET,
+    revision: '',
+    ...(failure === undefined
+      ? { level: 'info', reason: 'ActionRequested', message: subject }
+      : { level: 'warning', reason: 'ActionFailed', message: `${subject} failed: ${failure}` }),
+  });
+}
+
+/** Unlike `reconcileNow`, this never deploys by itself, which would compete with a controller that starts or stops. */
+export async function triggerController(
+  ctx: OperationContext,
+  { stacks }: { readonly stacks: readonly string[] },
+): Promise<{ readonly by: 'controller'; readonly stacks: readonly string[] }> {
+  for (const stack of stacks.length > 0 ? stacks : [''])
+    if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS)))
+      throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
+  return { by: 'controller', stacks };
+}
+
+/**
+ * Like `resumeStack`, but it neither gives up a move nor starts a stack without its data. Those undo what a signed request
+ * decided, which a token must not be able to do.
+ */
+export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
+  await requireStack(ctx, stack);
+  const hold = ctx.deps.store.holds(stack).find((held) => isUnrestoredHold(held) || isMovedHold(held));
+  const move = getActiveMove(ctx, stack);
+  if (hold || move !== null)
+    throw new Fault(
+      'LOCK_HELD',
+      `cannot resume stack ${stack} through the API, because its hold protects data: ${hold?.reason ?? `request ${move} stopped it for a move`}`,
+      { data: { stack, cure: `run \`windlass resume ${stack}\` on the controller's host, without --server` } },
+    );
+  const lifted = liftHolds(ctx, stack);
+  await notifyController(ctx, stack);
+  return { stack, lifted };
+}

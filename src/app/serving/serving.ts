@@ -1,0 +1,31 @@
+// The service that the HTTP API needs besides those of the CLI.
+import { redactJson } from '../../core/redact-json.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
+import { expose } from '../expose.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
+import { SummaryCache } from './summary-cache.ts';
+
+export type { EventDelivery };
+
+export function createServingService(ctx: OperationContext) {
+  const { deps } = ctx;
+  const redact = <T>(value: T): T => redactJson(value, deps.redact);
+  return {
+    version: deps.settings.version,
+    /** For what service methods return unredacted, such as a part of their details. */
+    redact,
+    summaries: new SummaryCache(ctx),
+    requireStack: expose(ctx, requireStack),
+    recordAction: expose(ctx, recordAction),
+    triggerController: expose(ctx, triggerController),
+    resume: expose(ctx, resumeKeepingData),
+    getLatestEventSeq: (): number => getLatestEventSeq(deps.store),
+    /** Synchronous, so that a caller can join a subscription without missing or repeating an event. */
+    readEventsAfter: (afterSeq: number, limit: number) => redact(deps.store.events({ afterSeq, limit })),
+    async *subscribeToEvents(afterSeq: number, signal: AbortSignal): AsyncGenerator<EventDelivery> {
+      for await (const delivery of subscribeToEvents(deps, { afterSeq }, signal)) yield redact(delivery);
+    },
+  };
+}

@@ -1,0 +1,111 @@
+// Keeps the redacted JSON of every stack's summary, so that many clients share one computation and hear only of changes.
+import { setImmediate } from 'node:timers/promises';
+import { redactJson } from '../../core/redact-json.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { getLatestEventSeq } from '../../state/event-bus.ts';
+import { leaseName } from '../../state/stack-lease.ts';
+import { listStackIds, summarizeStacks } from '../stacks/status.ts';
+
+/** Some changes leave no trace to watch: a hold expires, a backup becomes overdue, or another process verifies an archive. */
+const MAX_AGE_MS = 5_000;
+/** The controller gets a turn after this many summaries. */
+const BATCH_SIZE = 50;
+const MAX_EVENTS = 1_000;
+
+export interface SummaryChanges {
+  /** The JSON text of each new or changed `StackSummary`. */
+  readonly changed: readonly string[];
+  readonly removed: readonly string[];
+}
+
+interface Entry {
+  readonly json: string;
+  /** The store returns the same objects until they change, so comparing their identity is enough. */
+  readonly records: readonly unknown[];
+  readonly atMs: number;
+}
+
+export class SummaryCache {
+  readonly #ctx: OperationContext;
+  readonly #entries = new Map<string, Entry>();
+  readonly #listeners = new Set<(changes: SummaryChanges) => void>();
+  #eventSeq = 0;
+  #running: Promise<unknown> = Promise.resolve();
+  /** The refresh that has not started yet. Later callers join it, so none gets a result from before its call. */
+  #next: Promise<void> | null = null;
+
+  constructor(ctx: OperationContext) {
+    this.#ctx = ctx;
+  }
+
+  /** Returns what `stacks.list` returns, as JSON text. */
+  async listAsJson(node?: string): Promise<string> {
+    await this.refresh();
+    return `[${listStackIds(this.#ctx, node)
+      .flatMap((name) => this.#entries.get(name)?.json ?? [])
+      .join(',')}]`;
+  }
+
+  /** The listener receives the changes that any refresh finds. Returns a function that removes it. */
+  subscribe(listener: (changes: SummaryChanges) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  refresh(): Promise<void> {
+    if (this.#next) return this.#next;
+    this.#next = this.#running.then(() => {
+      this.#next = null;
+      return this.#update();
+    });
+    this.#running = this.#next.catch(() => {});
+    return this.#next;
+  }
+
+  async #update(): Promise<void> {
+    const { store, state, clock, redact } = this.#ctx.deps;
+    const names = listStackIds(this.#ctx);
+    const listed = new Set(names);
+    const hasEvent = this.#readEvents();
+    const conditions = store.allConditions();
+    const holds = store.allHolds();
+    const applied = new Map(store.allApplied().map((record) => [record.stack, record]));
+    const leased = new Set(store.leases().map(({ name }) => name));
+    const nowMs = clock.nowMs();
+    // A backup changes the summary while it holds the lease, and once more when it ends.
+    const isLeased = (name: string): boolean => state.heldLeases.has(name) || leased.has(leaseName(name));
+    const listRecords = (name: string) => [conditions.get(name), holds.get(name), applied.get(name), isLeased(name)];
+    const outdated = names.filter((name) => {
+      const entry = this.#entries.get(name);
+      if (!entry || Math.abs(nowMs - entry.atMs) >= MAX_AGE_MS || hasEvent(name) || isLeased(name)) return true;
+      return listRecords(name).some((record, index) => record !== entry.records[index]);
+    });
+
+    const changed: string[] = [];
+    const removed = [...this.#entries.keys()].filter((name) => !listed.has(name));
+    for (const name of removed) this.#entries.delete(name);
+    try {
+      for (let start = 0; start < outdated.length; start += BATCH_SIZE) {
+        if (start > 0) await setImmediate();
+        for (const summary of summarizeStacks(this.#ctx, outdated.slice(start, start + BATCH_SIZE))) {
+          const json = JSON.stringify(redactJson(summary, redact));
+          if (json !== this.#entries.get(summary.name)?.json) changed.push(json);
+          this.#entries.set(summary.name, { json, records: listRecords(summary.name), atMs: nowMs });
+        }
+      }
+    } finally {
+      // Also after a failure, because the entries that were updated will not count as changed again.
+      if (changed.length + removed.length > 0) for (const listener of this.#listeners) listener({ changed, removed });
+    }
+  }
+
+  /** Returns whether a stack may have had an event since the last call. */
+  #readEvents(): (stack: string) => boolean {
+    const { store } = this.#ctx.deps;
+    const afterSeq = this.#eventSeq;
+    this.#eventSeq = getLatestEventSeq(store);
+    if (this.#eventSeq - afterSeq > MAX_EVENTS) return () => true;
+    const stacks = new Set(store.events({ afterSeq, limit: MAX_EVENTS }).map(({ stack }) => stack));
+    return (stack) => stacks.has(stack);
+  }
+}

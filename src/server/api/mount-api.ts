@@ -1,0 +1,124 @@
+// Serves the route table: validates each request, bounds expensive reads and records actions.
+import type { App } from '../../app/app.ts';
+import type { AddressOptions } from '../../app/stacks/address.ts';
+import { Fault } from '../../core/fault.ts';
+import { STACK_ADDRESS } from '../../core/state/stack-address.ts';
+import type { RequestContext, Router, ServerContext } from '../context.ts';
+import { HttpError, refuseBusy } from '../errors.ts';
+import { EventHub } from './event-hub.ts';
+import { StreamReply } from './messages.ts';
+import { parseBody, parseQuery } from './parameters.ts';
+import { API_PREFIX, type Cost, JsonText, type Route } from './route.ts';
+import { ROUTES } from './routes.ts';
+import { SharedWork } from './shared-work.ts';
+
+const MAX_RUNNING_ACTIONS = 16;
+const MAX_ADDRESS_LENGTH = 200;
+
+type Request = Parameters<Route['handle']>[0];
+
+const toRouterPath = (path: string): string => API_PREFIX + path.replace(/\{(\w+)\}/g, ':$1');
+
+export function mountApi(router: Router, context: ServerContext): void {
+  const api = new Api(context);
+  for (const route of ROUTES) router.on(route.method, toRouterPath(route.path), (http) => api.respond(route, http));
+  for (const [path, routes] of Map.groupBy(ROUTES, (route) => route.path)) {
+    const allowed = routes.map(({ method }) => method).join(', ');
+    router.all(toRouterPath(path), ({ req }) => {
+      throw new HttpError('METHOD_NOT_ALLOWED', `${path} does not take ${req.method}`, `use ${allowed}`, {
+        Allow: allowed,
+      });
+    });
+  }
+}
+
+class Api {
+  readonly #context: ServerContext;
+  readonly #app: App;
+  readonly #events: EventHub;
+  readonly #work: Readonly<Record<Cost, SharedWork>> = {
+    plan: new SharedWork({ name: 'plans', maxRunning: 2, maxWaiting: 32, timeoutMs: 120_000, maxPauseMs: 5_000 }),
+    inspect: new SharedWork({ name: 'reads', maxRunning: 8, maxWaiting: 128, timeoutMs: 60_000, maxPauseMs: 250 }),
+  };
+  #runningActions = 0;
+
+  constructor(context: ServerContext) {
+    this.#context = context;
+    this.#app = context.app.withoutFetching();
+    this.#events = new EventHub(this.#app.serving);
+  }
+
+  async respond(route: Route, http: RequestContext): Promise<Response> {
+    const request = await this.#readRequest(route, http);
+    const handle = async () => {
+      const result = await route.handle(request);
+      return result instanceof JsonText || result instanceof StreamReply
+        ? result
+        : new JsonText(JSON.stringify(result));
+    };
+    const reply = await (route.method === 'POST'
+      ? this.#runAction(route, request, handle)
+      : route.cost
+        ? request.share(route.cost, handle)
+        : handle());
+    if (reply instanceof StreamReply) return this.#context.openStream(http, reply.produce);
+    return http.body(reply.text, 200, { 'Content-Type': 'application/json' });
+  }
+
+  async #readRequest(route: Route, http: RequestContext): Promise<Request> {
+    const { stop, log } = this.#context;
+    const query = parseQuery(route.query ?? {}, new URL(http.req.url).searchParams);
+    const body = parseBody(route.body ?? {}, route.method === 'POST' ? await http.req.text() : '');
+    const params: Record<string, string> = http.req.param();
+    const stacks = params['id'] === undefined ? [] : await this.#resolveAddress(params['id'], route.address);
+    const [stack = ''] = stacks;
+    const caller = http.get('caller');
+    const note = (message: string): void => {
+      if (route.method === 'POST') log({ level: 'info', message, ...(stack !== '' && { stack }) });
+    };
+    return {
+      app: this.#app,
+      caller,
+      stack,
+      stacks,
+      params,
+      query,
+      body,
+      headers: http.req.raw.headers,
+      // As for a scheduled backup, a shutdown cancels the work and waits until it has restarted the services.
+      call: { signal: stop, stop, trigger: `api:${caller.name}`, note },
+      events: this.#events,
+      resolveAddress: (address, options) => this.#resolveAddress(address, options),
+      share: (cost, work) => this.#work[cost].run(JSON.stringify([route.id, params, query]), stop, work),
+    };
+  }
+
+  async #resolveAddress(address: string, options: AddressOptions = {}): Promise<readonly string[]> {
+    if (address.length > MAX_ADDRESS_LENGTH || !STACK_ADDRESS.test(address))
+      throw new Fault('NOT_FOUND', `there is no stack ${address.slice(0, MAX_ADDRESS_LENGTH)}; use NAME or NAME@NODE`);
+    return this.#app.stacks.resolveAddress({ address, ...options });
+  }
+
+  async #runAction<Result>(route: Route, { caller, stacks }: Request, handle: () => Promise<Result>): Promise<Result> {
+    const { serving } = this.#app;
+    if (this.#context.stop.aborted) throw refuseBusy('the controller is shutting down');
+    if (this.#runningActions >= MAX_RUNNING_ACTIONS) throw refuseBusy('too many actions are running');
+    const record = async (failure?: string): Promise<void> => {
+      for (const stack of stacks.length > 0 ? stacks : [null])
+        await serving.recordAction({ stack, action: route.action ?? route.id, actor: caller.name, failure });
+    };
+    this.#runningActions++;
+    try {
+      // An event for an unknown stack would make `windlass events` take it for a known one.
+      for (const stack of stacks) await serving.requireStack(stack);
+      await record();
+      return await handle().catch(async (error: unknown) => {
+        // The client may be gone. The action's own error matters more than one of storing it.
+        await record(error instanceof Error ? error.message : String(error)).catch(() => {});
+        throw error;
+      });
+    } finally {
+      this.#runningActions--;
+    }
+  }
+}

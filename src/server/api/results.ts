@@ -1,0 +1,79 @@
+// The bodies of the API's responses and the messages of its streams. `scripts/openapi.ts` derives their schemas from here.
+
+import type { App } from '../../app/app.ts';
+import type { StackCoverage } from '../../app/backups/coverage.ts';
+import type { ArchiveDescription, ArchiveSummary } from '../../app/backups/list.ts';
+import type { DiffResult } from '../../app/deployments/diff.ts';
+import type { PlanResult } from '../../app/deployments/plan-result.ts';
+import type { ReconcileNowResult } from '../../app/deployments/reconcile.ts';
+import type { PhaseActions } from '../../app/hooks/sequences.ts';
+import type { NodeStatus } from '../../app/nodes/list.ts';
+import type { RequestView } from '../../app/requests/list.ts';
+import type { StackStatus } from '../../app/stacks/details.ts';
+import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
+import type { ContainerLogLine } from '../../app/stacks/logs.ts';
+import type { StackSummary } from '../../app/stacks/status.ts';
+import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
+import type { RunRecord, StackEvent } from '../../core/status/event.ts';
+import type { ErrorBody } from '../errors.ts';
+
+type ResultOf<Method extends (...args: never[]) => unknown> = Awaited<ReturnType<Method>>;
+
+export interface Session {
+  /** The name of the token. */
+  readonly name: string;
+  readonly role: 'operator' | 'read-only';
+  readonly version: string;
+  /** The controller's time, against which a client can compute ages. */
+  readonly nowMs: number;
+}
+
+export type ApiError = ErrorBody;
+
+/** By operation ID. */
+export interface ApiResults {
+  getSession: Session;
+  getOpenApi: Readonly<Record<string, unknown>>;
+  listStacks: readonly StackSummary[];
+  getStack: StackStatus;
+  planFleet: PlanResult;
+  planStack: PlanResult;
+  diffStack: DiffResult;
+  diffStackFiles: MountedFilesDiff | null;
+  listRuns: readonly RunRecord[];
+  listStackRuns: readonly RunRecord[];
+  listHooks: readonly PhaseActions[];
+  getHookGraph: ResultOf<App['hooks']['graph']>;
+  getHookLog: ResultOf<App['hooks']['logs']>;
+  getLogs: readonly ContainerLogLine[];
+  listNodes: readonly NodeStatus[];
+  listBackups: readonly ArchiveSummary[];
+  listCoverage: readonly StackCoverage[];
+  listReplicas: ResultOf<App['backups']['replicas']>;
+  getBackup: ArchiveDescription;
+  listRequests: readonly RequestView[];
+  getRequest: RequestView;
+  listEvents: readonly StackEvent[];
+  streamEvents: never;
+  reconcileFleet: ReconcileNowResult;
+  reconcileStack: ReconcileNowResult;
+  suspendStack: Suspension;
+  resumeStack: ResumeResult;
+  backUpStack: ResultOf<App['backups']['create']>;
+}
+
+/** The data of each server-sent event, by the event's name. */
+export interface StreamMessages {
+  /** The first message of the event stream. Every event after `seq` and every later change of a stack follows. */
+  ready: { readonly seq: number };
+  /** Its ID is the event's `seq`. */
+  event: StackEvent;
+  stacks: { readonly changed: readonly StackSummary[]; readonly removed: readonly string[] };
+  /** Events were skipped. `missed` is 0 if their number is unknown. */
+  gap: { readonly missed: number };
+  log: ContainerLogLine;
+  note: { readonly message: string };
+  /** The containers have stopped logging. */
+  end: Readonly<Record<string, never>>;
+  error: ApiError;
+}

@@ -1,0 +1,94 @@
+// The routes that read the session, the nodes, the archives and the requests.
+import { Fault } from '../../core/fault.ts';
+import { text } from './parameters.ts';
+import { defineRoute, type Route } from './route.ts';
+
+const store = text('Read this replica instead of the main store.');
+
+export const FLEET_ROUTES: readonly Route[] = [
+  defineRoute({
+    id: 'getSession',
+    method: 'GET',
+    path: '/session',
+    summary: "Show the token's name and role, and the controller's version",
+    handle: async ({ app, caller: { name, role } }) => ({
+      name,
+      role,
+      version: app.serving.version,
+      nowMs: app.system.nowMs(),
+    }),
+  }),
+  defineRoute({
+    id: 'listNodes',
+    method: 'GET',
+    path: '/nodes',
+    summary: 'Contact every node, like `windlass nodes`',
+    cost: 'inspect',
+    handle: ({ app }) => app.nodes.list(),
+  }),
+  defineRoute({
+    id: 'listBackups',
+    method: 'GET',
+    path: '/backups',
+    summary: 'List archives, newest first, like `windlass backups list`',
+    query: { stack: text('Only the archives of this stack, which may no longer exist.'), store },
+    cost: 'inspect',
+    async handle({ app, query: { stack: address, store }, resolveAddress }) {
+      const [stack] = address === undefined ? [] : await resolveAddress(address, { alsoIn: 'archives', store });
+      return app.backups.list({ stack, store });
+    },
+  }),
+  defineRoute({
+    id: 'listCoverage',
+    method: 'GET',
+    path: '/backups/coverage',
+    summary: 'Show which writable mounts are backed up, like `windlass backups coverage`',
+    query: { stack: text('Only this stack.') },
+    cost: 'plan',
+    async handle({ app, query, call, resolveAddress }) {
+      const [stack] = query.stack === undefined ? [] : await resolveAddress(query.stack);
+      return app.backups.coverage({ stack }, call);
+    },
+  }),
+  defineRoute({
+    id: 'listReplicas',
+    method: 'GET',
+    path: '/backups/replicas',
+    summary: 'Show the state of the replicas of the archive store',
+    cost: 'inspect',
+    handle: ({ app }) => app.backups.replicas(),
+  }),
+  defineRoute({
+    id: 'getBackup',
+    method: 'GET',
+    path: '/backups/{archive}',
+    summary: 'Show the manifest of an archive, like `windlass backups show`',
+    query: { store },
+    cost: 'inspect',
+    handle: async ({ app, params, query }) =>
+      (await app.backups.show({ id: params['archive'] ?? '', ...query })).result,
+  }),
+  defineRoute({
+    id: 'listRequests',
+    method: 'GET',
+    path: '/requests',
+    summary: 'List the requests, like `windlass requests`',
+    cost: 'inspect',
+    handle: ({ app }) => app.requests.list(),
+  }),
+  defineRoute({
+    id: 'getRequest',
+    method: 'GET',
+    path: '/requests/{name}',
+    summary: 'Show a request, its signatures and the data that it would discard, like `windlass requests ID`',
+    cost: 'plan',
+    async handle({ app, params: { name = '' } }) {
+      const [request] = await app.requests.list({ id: name });
+      if (!request)
+        throw new Fault('NOT_FOUND', `request ${name} was not found`, {
+          data: { cure: '`windlass requests` lists the known requests' },
+        });
+      return request;
+    },
+  }),
+];

@@ -1,0 +1,106 @@
+// The routes for events and container logs, which can both be followed.
+import type { ContainerLogLine } from '../../app/stacks/logs.ts';
+import { Fault } from '../../core/fault.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
+import { refuseBusy } from '../errors.ts';
+import { createMessage, StreamReply } from './messages.ts';
+import { flag, integer, text } from './parameters.ts';
+import { defineRoute, type Route, type RouteRequest } from './route.ts';
+
+const MAX_LOG_BYTES = 8 * 1024 * 1024;
+const LOG_TIMEOUT_MS = 30_000;
+
+const stackFilter = text('Only the events of this stack.');
+
+type FilteredRequest = RouteRequest<{ readonly stack: string | undefined }, unknown>;
+
+async function resolveFilter({ query: { stack }, resolveAddress }: FilteredRequest): Promise<string | undefined> {
+  return stack === undefined || isPseudoStack(stack) ? stack : (await resolveAddress(stack))[0];
+}
+
+function parseLastEventId(header: string | null): number | undefined {
+  if (header === null || header === '') return undefined;
+  if (!/^\d{1,15}$/.test(header)) throw new Fault('USAGE', 'the header Last-Event-ID must be the ID of an event');
+  return Number(header);
+}
+
+type LogsRequest = RouteRequest<{ readonly service: string | undefined; readonly tail: number }, unknown>;
+
+async function collectLogs({ app, stack, query, call }: LogsRequest): Promise<readonly ContainerLogLine[]> {
+  const lines: ContainerLogLine[] = [];
+  let bytes = 0;
+  const tooLarge = new AbortController();
+  const timeout = AbortSignal.timeout(LOG_TIMEOUT_MS);
+  const onItem = (item: ContainerLogLine): void => {
+    bytes += Buffer.byteLength(item.line) + item.container.length;
+    if (bytes > MAX_LOG_BYTES) tooLarge.abort();
+    else lines.push(item);
+  };
+  const stop = AbortSignal.any([call.stop, tooLarge.signal, timeout]);
+  await app.stacks.logs({ stack, ...query, follow: false }, { ...call, stop, onItem });
+  // An aborted read ends without an error, and a part of the log must not look like all of it.
+  if (tooLarge.signal.aborted)
+    throw new Fault('USAGE', `the log of ${stack} is larger than 8 MiB; lower \`tail\` or choose a \`service\``);
+  if (timeout.aborted) throw refuseBusy(`reading a log may take at most ${LOG_TIMEOUT_MS / 1000} s`);
+  if (call.stop.aborted) throw refuseBusy('the controller is shutting down');
+  return lines;
+}
+
+export const STREAM_ROUTES: readonly Route[] = [
+  defineRoute({
+    id: 'listEvents',
+    method: 'GET',
+    path: '/events',
+    summary: 'List the most recent events, oldest first, like `windlass events`',
+    query: { stack: stackFilter, limit: integer('The number of events.', { min: 1, max: 1_000, byDefault: 50 }) },
+    handle: async (request) =>
+      request.app.stacks.events({ stack: await resolveFilter(request), limit: request.query.limit }),
+  }),
+  defineRoute({
+    id: 'streamEvents',
+    method: 'GET',
+    path: '/events/stream',
+    summary: 'Follow events and the status of all stacks',
+    query: {
+      stack: stackFilter,
+      after: integer('Resume after this event. The header `Last-Event-ID` takes precedence.', {
+        min: 0,
+        max: Number.MAX_SAFE_INTEGER,
+        byDefault: undefined,
+      }),
+      stacks: flag('Also send the summaries of the stacks that change.', true),
+    },
+    messages: ['ready', 'event', 'stacks', 'gap', 'error'],
+    async handle(request) {
+      const { app, query, headers, events } = request;
+      const afterSeq = parseLastEventId(headers.get('last-event-id')) ?? query.after;
+      const stack = await resolveFilter(request);
+      // This reports an unknown stack.
+      if (stack !== undefined) await app.stacks.events({ stack, limit: 1 });
+      return new StreamReply((stream) => events.serve(stream, { afterSeq, stack, wantsSummaries: query.stacks }));
+    },
+  }),
+  defineRoute({
+    id: 'getLogs',
+    method: 'GET',
+    path: '/stacks/{id}/logs',
+    summary: 'Read or follow the container logs of a stack, like `windlass logs`',
+    query: {
+      service: text('Only the containers of this service.'),
+      tail: integer('The number of past lines per container.', { min: 0, max: 10_000, byDefault: 50 }),
+      follow: flag('Answer with server-sent events, and keep sending new lines.'),
+    },
+    messages: ['log', 'note', 'end', 'error'],
+    async handle(request) {
+      const { app, stack, query, call, share } = request;
+      if (!query.follow) return share('inspect', () => collectLogs(request));
+      await app.serving.requireStack(stack);
+      return new StreamReply(async ({ signal, send }) => {
+        const note = (message: string): void => send(createMessage('note', { message }));
+        const onItem = (line: ContainerLogLine): void => send(createMessage('log', line));
+        await app.stacks.logs({ stack, ...query }, { ...call, stop: signal, note, onItem });
+        send(createMessage('end', {}));
+      });
+    },
+  }),
+];
