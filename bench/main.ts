@@ -3,6 +3,7 @@
 // Up to 200 stacks run on the real engine. Larger fleets use the simulator, which the row's note states.
 import { parseArgs } from 'node:util';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
+import { benchDashboard } from './dashboard.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchHeal } from './heal.ts';
 import { benchMemory, type MemoryRow } from './memory.ts';
@@ -52,6 +53,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossR
   nodes: () => benchNodes(),
   swarm: () => benchSwarm(stacks ?? 20),
   memory: () => benchMemory(stacks ?? 1_000),
+  dashboard: () => benchDashboard(stacks ?? 1_000),
   backup: () => benchBackup(),
   'backup-downtime': () => benchBackupDowntime(),
 };

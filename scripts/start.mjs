@@ -1,5 +1,5 @@
-// `npm start`: runs the controller from the sources. Without --source or --config it deploys a sample fleet from a
-// temporary git repository and prints which file to edit.
+// `npm start`: runs the controller and its dashboard from the sources. Without --source or --config it deploys a sample
+// fleet from a temporary git repository and prints which file to edit.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +18,7 @@ import {
   SetUpError,
   userFolder,
 } from './set-up.mjs';
+import { prepareDashboard } from './start-dashboard.mjs';
 
 const sample = path.join('fixtures', 'compose-fleet');
 const cliArgs = process.argv.slice(2);
@@ -28,10 +29,11 @@ await main(async () => {
   const command = [path.join(root, 'src', 'main.ts'), 'run'];
   if (hasFlag('--help', '-h')) return await runController([...command, ...cliArgs]);
   await ensureEngine();
-  if (hasFlag('--source', '--config')) return await runController([...command, ...cliArgs]);
+  if (hasFlag('--source', '--config'))
+    return await runController([...command, ...(await prepareDashboard(cliArgs)), ...cliArgs]);
   return await withSampleFleet(async (fleet, state) => {
     process.env.WINDLASS_STATE ??= state;
-    return await runController([...command, '--source', fleet, ...cliArgs]);
+    return await runController([...command, '--source', fleet, ...(await prepareDashboard(cliArgs)), ...cliArgs]);
   });
 });
 

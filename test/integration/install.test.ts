@@ -34,7 +34,12 @@ describe('npm install', { timeout: 1_200_000 }, () => {
     for (const source of [join(scratch, tarball), `git+file://${clone}`]) {
       await runNpm(scratch, 'install', '--global', '--prefix', prefix, source);
       expectWorkingCommand(join(prefix, 'bin/windlass'));
-      for (const file of ['LICENSE', 'deploy/windlass.service'])
+      for (const file of [
+        'LICENSE',
+        'deploy/windlass.service',
+        'dist/dashboard/index.html',
+        'dist/dashboard/LICENSES.md',
+      ])
         expect(existsSync(join(prefix, 'lib/node_modules/windlass', file)), file).toBe(true);
     }
   });

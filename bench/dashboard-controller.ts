@@ -1,0 +1,80 @@
+// Runs a controller with its HTTP server for `dashboard.ts`, and times reconcile passes when that asks for it.
+// Only the engine is simulated.
+//   node bench/dashboard-controller.ts REPOSITORY STATE-DIRECTORY, with an IPC channel and WINDLASS_API_TOKEN
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { App } from '../src/app/app.ts';
+import { openDependencies } from '../src/bootstrap/dependencies.ts';
+import { keepHeapSmall } from '../src/cli/heap-limit.ts';
+import { Controller } from '../src/controller/controller.ts';
+import { OperationContext } from '../src/operations/context.ts';
+import { deploy } from '../src/operations/deploy/deploy.ts';
+import { startServer } from '../src/server/server.ts';
+import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
+import { SimWorld } from '../test/sim/docker/world.ts';
+
+export interface PassOrder {
+  readonly durationMs: number;
+  /** The number of stacks that are suspended or resumed before each pass. */
+  readonly changes: number;
+}
+
+const [repository = '', stateDir = ''] = process.argv.slice(2);
+const opened = await openDependencies({
+  stateDir,
+  source: { name: 'bench', url: repository, ref: 'main' },
+  settleMs: 200,
+  settleSamples: 2,
+  concurrency: 200,
+});
+const deps = { ...opened, engine: openSimContainerEngine(new SimWorld({ clock: opened.clock })) };
+
+// One deploy of the whole fleet is much faster than the controller's deploys of one stack each.
+const ctx = new OperationContext(deps);
+const snapshot = await ctx.reader.read(await deps.source.fetch());
+const names = [...snapshot.fleet.stacks.keys()];
+const evaluations = await ctx.revisions.evaluate(names, snapshot, await ctx.observer.observe('all'));
+const stacks = evaluations.filter((stack) => stack.kind === 'evaluated');
+const { failures } = await deploy({ ctx, stacks, layers: [names], trigger: 'bench' });
+if (failures.size > 0 || stacks.length < names.length) throw new Error('some stacks were not deployed');
+
+keepHeapSmall();
+const controller = new Controller({ deps, pollMs: null, intervalMs: 3_600_000, log: () => {} });
+await controller.start();
+await controller.resync('bench');
+const never = new AbortController().signal;
+const token = { setting: 'WINDLASS_API_TOKEN', value: process.env['WINDLASS_API_TOKEN'] ?? '' };
+const { url } = await startServer({
+  app: new App(deps),
+  settings: { listen: { host: '127.0.0.1', port: 0 }, tokens: [{ name: 'bench', role: 'read-only', source: token }] },
+  dashboardDirectory: join(import.meta.dirname, '../dist/dashboard'),
+  version: deps.settings.version,
+  redact: deps.redact,
+  hide: deps.hide,
+  log: () => {},
+  stop: never,
+  forceStop: never,
+});
+
+/** Passes run back to back, so their mean includes all the work that the server does between them. */
+async function timePasses({ durationMs, changes }: PassOrder): Promise<number> {
+  const startedAt = performance.now();
+  let passes = 0;
+  while (performance.now() - startedAt < durationMs) {
+    for (const name of names.slice(0, changes)) toggleSuspension(name);
+    await controller.resync('bench');
+    await setImmediate();
+    passes += 1;
+  }
+  return (performance.now() - startedAt) / passes;
+}
+
+function toggleSuspension(stack: string): void {
+  const { store, clock } = deps;
+  if (store.holds(stack).length > 0) store.deleteHold(stack, 'suspended', '');
+  else store.putHold(stack, { kind: 'suspended', reason: '', untilMs: 0, service: '', sinceMs: clock.nowMs() });
+}
+
+process.on('message', async (order: PassOrder) => process.send!(await timePasses(order)));
+process.on('disconnect', () => process.exit(0));
+process.send!(url);
