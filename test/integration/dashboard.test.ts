@@ -1,6 +1,8 @@
 // The dashboard in Chromium, against a real controller. The suites share one file because they share that controller.
 import { expect, it } from 'vitest';
 import { setUpDashboard } from '../browser/dashboard.ts';
+import { describeFrame } from './dashboard/frame.ts';
+import { describeOverview } from './dashboard/overview.ts';
 
 const ui = setUpDashboard();
 
@@ -10,3 +12,6 @@ it('loads nothing from other hosts and is accessible before signing in', async (
   expect(await page.title()).toContain('Windlass');
   await ui.checkLayout(page, 'signed-out');
 });
+
+describeOverview(ui);
+describeFrame(ui);

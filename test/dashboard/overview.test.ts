@@ -1,0 +1,58 @@
+// How the overview groups, sorts and filters stacks.
+import { describe, expect, it } from 'vitest';
+import { createRows, filterRows, NO_FILTER, parseFilter } from '../../dashboard/src/pages/overview/filter.ts';
+import { describeStack } from '../../dashboard/src/status/stack-status.ts';
+import { COMMIT, failing, ready, summarize, unreachable } from './summaries.ts';
+
+const unhealthy = summarize('a', { kind: 'in-sync' }, { health: { state: 'failed', detail: 'web is unhealthy' } });
+const overdue = { state: 'overdue', overdueSinceMs: 5, schedule: '', nextMs: null, last: null, failing: null } as const;
+
+describe('describeStack', () => {
+  it.each([
+    ['ready', ready('a'), 'ready', 'healthy', 'synced'],
+    ['a failed deploy', failing('a'), 'failing', 'unknown', 'pending'],
+    ['unhealthy', unhealthy, 'failing', 'unhealthy', 'synced'],
+    ['invalid', summarize('a', { kind: 'invalid', diagnostics: [] }), 'failing', 'unknown', 'pending'],
+    ['unreachable', unreachable('a'), 'warning', 'unknown', 'unknown'],
+    ['waiting', summarize('a', { kind: 'waiting', provider: 'db' }), 'warning', 'unknown', 'pending'],
+    ['drifted', summarize('a', { kind: 'drift-found', policy: 'warn', changes: 1 }), 'warning', 'healthy', 'drifted'],
+    [
+      'ignored drift',
+      summarize('a', { kind: 'drift-found', policy: 'off', changes: 1 }),
+      'ready',
+      'healthy',
+      'drifted',
+    ],
+    ['an overdue backup', { ...ready('a'), backup: overdue }, 'warning', 'healthy', 'synced'],
+    ['deploying', summarize('a', { kind: 'progressing' }), 'progressing', 'unknown', 'unknown'],
+    ['new', { ...ready('a'), conditions: [], revision: null }, 'progressing', 'unknown', 'pending'],
+    ['suspended', summarize('a', { kind: 'suspended', reason: '' }), 'paused', 'unknown', 'unknown'],
+    ['stopped', summarize('a', { kind: 'stopped', reason: '' }), 'paused', 'stopped', 'unknown'],
+  ])('classifies %s', (_, stack, group, health, sync) => {
+    expect(describeStack(stack)).toMatchObject({ group, health, sync });
+  });
+});
+
+describe('the rows', () => {
+  const rows = createRows([ready('web-10'), ready('@fleet'), unreachable('db@edge'), ready('web-9'), failing('shop')]);
+  const find = (query: string): string[] =>
+    filterRows(rows, parseFilter(new URLSearchParams(query))).map(({ stack }) => stack.name);
+
+  it.each([
+    ['', ['shop', 'db@edge', 'web-9', 'web-10']],
+    ['q=WEB+10', ['web-10']],
+    ['q=imagemissing', ['shop']],
+    ['q=refused', ['db@edge']],
+    ['q=date', []],
+    [`q=${COMMIT.slice(0, 7)}&status=failing`, ['shop']],
+    ['node=edge', ['db@edge']],
+    ['node=local&health=unknown', ['shop']],
+    ['sync=synced', ['web-9', 'web-10']],
+  ])('for "%s" are %j', (query, names) => {
+    expect(find(query)).toEqual(names);
+  });
+
+  it('ignores unknown filter values', () => {
+    expect(parseFilter(new URLSearchParams('status=constructor&health=x&sync=y'))).toEqual(NO_FILTER);
+  });
+});
