@@ -23,6 +23,7 @@ import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { FLEET, FleetStatus } from './fleet-status.ts';
 import { Nodes } from './nodes.ts';
+import type { Notifier } from './notifications/notifier.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
 import type { PullRequestReporter } from './pull-requests/pull-request-reporter.ts';
 import { Queue, type ReconcileResult } from './queue.ts';
@@ -165,8 +166,13 @@ export class Controller {
       replication: this.#replication,
     });
     return runUnderOnly(this.#lease, async () => {
-      const finished = this.#startRecovery().then(async () => {
-        await pass.run();
+      const finished = this.#createNotifier().then(async (notifier) => {
+        try {
+          await this.#startRecovery();
+          await pass.run();
+        } finally {
+          await notifier?.runOnce();
+        }
         await this.#status.runDue();
         await (await this.#createPullRequestReporter())?.run();
       });
@@ -212,6 +218,8 @@ export class Controller {
   async #startLoops(): Promise<void> {
     const { deps, revision } = this.#scope;
     const { source, clock, archives } = deps;
+    const notifier = await this.#createNotifier();
+    if (notifier) this.#loops.push(notifier.watch());
     await this.#startRecovery();
     const { pollMs, schedule } = this.#options;
     const gitDir = pollMs !== null && source.spec.url.startsWith('/') ? findGitDirectory(source.spec.url) : null;
@@ -252,6 +260,15 @@ export class Controller {
     }
     await this.#refresh('webhook');
     return this.#source.isReachable;
+  }
+
+  /** After the last receiver was removed, one more start deletes the stored state of notifications. */
+  async #createNotifier(): Promise<Notifier | null> {
+    const { receivers = [], state } = this.#scope.deps;
+    if (receivers.length === 0 && state.notify.cursor.get() === null) return null;
+    const { Notifier } = await import('./notifications/notifier.ts');
+    const { pollMs } = this.#options;
+    return new Notifier(this.#scope, { nodes: this.#nodes, pollMs, isSinglePass: this.#isSinglePass });
   }
 
   async #createPullRequestReporter(): Promise<PullRequestReporter | null> {

@@ -88,6 +88,8 @@ export interface StateStore extends Store {
   putValue(key: string, value: unknown): void;
   deleteValue(key: string): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
+  /** Writes several values in one transaction. A key that maps to undefined is deleted. */
+  putValues(values: ReadonlyMap<string, unknown>): void;
   /** Deletes a stack's records and the selected values in one transaction. Its events and history stay. */
   deleteStack(stack: string, values: readonly KeySelection[]): void;
 }

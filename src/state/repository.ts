@@ -1,13 +1,15 @@
 // Typed views of the store's JSON values: a family of keys with one prefix, or a single key.
 import type { StateStore } from '../ports/store.ts';
 
+export type ValueStore = Pick<StateStore, 'value' | 'values' | 'putValue' | 'deleteValue'>;
+
 /** Stores each value under `prefix + id + suffix`. Keys and JSON are a stored format, so they must never change. */
 export class Repository<T> {
   readonly prefix: string;
   readonly #suffix: string;
-  readonly #store: StateStore;
+  readonly #store: ValueStore;
 
-  constructor(store: StateStore, prefix: `${string}/`, suffix = '') {
+  constructor(store: ValueStore, prefix: `${string}/`, suffix = '') {
     this.prefix = prefix;
     this.#suffix = suffix;
     this.#store = store;
@@ -46,9 +48,9 @@ export class Repository<T> {
 /** A value that exists once per state directory. */
 export class SingleValue<T> {
   readonly key: string;
-  readonly #store: StateStore;
+  readonly #store: ValueStore;
 
-  constructor(store: StateStore, key: string) {
+  constructor(store: ValueStore, key: string) {
     this.key = key;
     this.#store = store;
   }
@@ -66,10 +68,8 @@ export class SingleValue<T> {
   }
 }
 
-/** Returns value methods that read through to `store` and keep their writes in memory. */
-export function bufferValues(store: StateStore): Pick<StateStore, 'value' | 'values' | 'putValue' | 'deleteValue'> {
-  /** A deleted key maps to undefined. */
-  const written = new Map<string, unknown>();
+/** Returns value methods that read through to `store` and keep their writes in `written`, a deletion as undefined. */
+export function bufferValues(store: StateStore, written = new Map<string, unknown>()): ValueStore {
   return {
     value: (key) => (written.has(key) ? written.get(key) : store.value(key)),
     putValue: (key, value) => void written.set(key, value),

@@ -5,9 +5,11 @@ import type { StateStore } from '../ports/store.ts';
 import { fenceStore } from './fence.ts';
 import { createHookJournal } from './hook-journal.ts';
 import { ReconcileTriggers } from './reconcile-triggers.ts';
+import { bufferValues } from './repository.ts';
 import { RunResults } from './run-results.ts';
 import { type ArchiveScope, defineArchiveScope } from './scopes/archive.ts';
 import { type ControllerScope, defineControllerScope } from './scopes/controller.ts';
+import { defineNotifyScope, type NotifyScope } from './scopes/notify.ts';
 import { defineRequestScope, type RequestScope } from './scopes/request.ts';
 import { defineSourceScope, type SourceScope } from './scopes/source.ts';
 import { defineStackScope, type StackScope } from './scopes/stack.ts';
@@ -23,6 +25,7 @@ export class State {
   readonly archive: ArchiveScope;
   readonly request: RequestScope;
   readonly controller: ControllerScope;
+  readonly notify: NotifyScope;
   readonly hookJournal: HookJournal;
   readonly runResults: RunResults;
   /** The leases that this process holds, by stack. */
@@ -45,6 +48,7 @@ export class State {
     this.archive = defineArchiveScope(store);
     this.request = defineRequestScope(store);
     this.controller = defineControllerScope(store);
+    this.notify = defineNotifyScope(store);
     this.hookJournal = createHookJournal(this.stack);
     this.runResults = new RunResults(store);
   }
@@ -56,6 +60,14 @@ export class State {
   clearStack(name: string, occasion: ClearOccasion): void {
     const keys = Object.values(this.stack).flatMap((repository) => repository.selectKeysToClear(name, occasion));
     this.#store.deleteStack(name, keys);
+  }
+
+  /** Stores all that `change` writes to the given scope in one transaction, or nothing if it throws. */
+  updateNotify<T>(change: (scope: NotifyScope) => T): T {
+    const written = new Map<string, unknown>();
+    const result = change(defineNotifyScope(bufferValues(this.#store, written)));
+    this.#store.putValues(written);
+    return result;
   }
 
   /** Returns a view of this state whose changes are never stored. */

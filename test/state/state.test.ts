@@ -83,6 +83,13 @@ const KEYS = {
     recoveries: 'recover/',
     clones: 'clone/',
   },
+  notify: {
+    cursor: 'notify-cursor',
+    problems: 'notify-problem/',
+    finishedRequests: 'notify-request/',
+    receivers: 'notify-receiver/',
+    outbox: 'notify-outbox/',
+  },
   controller: {
     heartbeat: 'controller',
     salt: 'salt',

@@ -254,6 +254,14 @@ export function openStore(input: StoreInput): StateStore {
       if (selectValue.get(key) === undefined) return;
       database.write('disk', () => deleteValue.run(key));
     },
+    putValues(values) {
+      if (values.size === 0) return;
+      database.write('disk', () => {
+        for (const [key, value] of values)
+          if (value === undefined) deleteValue.run(key);
+          else upsertValue.run(key, JSON.stringify(value));
+      });
+    },
     values(prefix) {
       // No character sorts after U+10FFFF.
       const rows = selectValues.all(prefix, `${prefix}\u{10FFFF}`);

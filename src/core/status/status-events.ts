@@ -32,7 +32,7 @@ const ANNOUNCED_REASONS: ReadonlySet<Reason> = new Set<Reason>([
 ]);
 const HOLD_REASONS: ReadonlySet<Reason> = new Set<Reason>(['Suspended', 'Stopped', 'Held']);
 
-function isFailure(ready: Condition | undefined): boolean {
+export function isFailure(ready: Condition | undefined): boolean {
   return ready?.status === 'False' && !BENIGN_REASONS.has(ready.reason);
 }
 

@@ -8,6 +8,7 @@ import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
 import { checkForge } from './forge-check.ts';
 import { checkNodes } from './node-checks.ts';
+import { checkReceivers } from './notify-check.ts';
 import { checkStatus } from './status-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
@@ -46,6 +47,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   const repository = archives?.repository;
   if (repository) await check('restic', '', () => doctorChecks.repository(repository, signal));
   results.push(...(await checkBackups(ctx).catch((error: unknown) => [toFailedCheck('backups', error, '')])));
+  results.push(...checkReceivers(ctx.deps));
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));
   return results;

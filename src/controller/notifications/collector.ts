@@ -1,0 +1,150 @@
+// Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
+import type { Draft, Finding, Problem } from '../../core/notify/problem.ts';
+import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
+import { plural } from '../../core/plural.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
+import type { StackEvent } from '../../core/status/event.ts';
+import { shortenRevision } from '../../core/status/format-condition.ts';
+import { createNotification } from '../../operations/notify/create-notification.ts';
+import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
+import type { Nodes } from '../nodes.ts';
+import type { ControllerScope } from '../scope.ts';
+import { waitAtMost } from '../wait.ts';
+import type { Observation } from './observation.ts';
+import { observeBackups, observeReplicas } from './observe-backups.ts';
+import { observeFleet } from './observe-fleet.ts';
+import { RequestObserver } from './observe-requests.ts';
+import { observeEvents, observeRemovals, observeStacks } from './observe-stacks.ts';
+
+/** More than the event log holds, so that a round never sees a state whose events it has not read. */
+const MAX_EVENTS = 20_000;
+/** Evaluating a cron schedule is slow, so the stacks take turns. */
+const BACKUPS_PER_ROUND = 20;
+const BACKUP_EVENTS = new Set(['BackupFailed', 'BackedUp', 'DrillFailed', 'DrillPartial', 'Drilled']);
+const COMMIT_TIMEOUT_MS = 2_000;
+/** A single pass cannot wait, so only an outage must also be seen by a later pass. */
+const OUTAGE_TOPICS = new Set(['node', 'source', 'vault']);
+
+export interface Channel extends Recipient {
+  readonly name: string;
+  readonly outbox: Outbox;
+}
+
+export interface CollectorOptions {
+  readonly nodes: Nodes;
+  readonly pollMs: number | null;
+  readonly isSinglePass: boolean;
+}
+
+export class Collector {
+  readonly #scope: ControllerScope;
+  readonly #channels: readonly Channel[];
+  readonly #options: CollectorOptions;
+  readonly #problems: Map<string, Problem>;
+  readonly #requests = new RequestObserver();
+  readonly #watchedSinceMs: number;
+  #cursor: number;
+  #backupTurns: string[] = [];
+
+  constructor(scope: ControllerScope, channels: readonly Channel[], options: CollectorOptions) {
+    const { state, clock } = scope.deps;
+    this.#scope = scope;
+    this.#channels = channels;
+    this.#options = options;
+    this.#problems = new Map(state.notify.problems.entries());
+    this.#cursor = state.notify.cursor.get()?.seq ?? 0;
+    this.#watchedSinceMs = options.isSinglePass ? 0 : clock.nowMs();
+  }
+
+  /** If it throws, nothing is stored, and the next round finds the same again. */
+  async collect(): Promise<void> {
+    const { deps, reporter } = this.#scope;
+    const nowMs = deps.clock.nowMs();
+    const events = deps.store.events({ afterSeq: this.#cursor, limit: MAX_EVENTS });
+    const { findings, notices, finishedRequests } = this.#observe(
+      events.filter(({ atMs }) => nowMs - atMs < MAX_AGE_MS),
+    );
+    const { changed, dispatches } = trackProblems({
+      problems: this.#problems,
+      findings,
+      notices,
+      recipients: this.#channels,
+      nowMs,
+      watchedSinceMs: this.#watchedSinceMs,
+    });
+    if (events.length + changed.size + dispatches.length + finishedRequests.length === 0) return;
+    const subjects = await this.#readSubjects(dispatches);
+    const messages = dispatches.map(({ draft, to, ...problem }) => ({
+      to,
+      entry: { ...problem, notification: createNotification(deps, addCommit(draft, subjects)) },
+    }));
+    const seq = events.at(-1)?.seq ?? this.#cursor;
+    const overflows = deps.state.updateNotify((scope) => {
+      scope.cursor.put({ seq });
+      for (const id of finishedRequests) scope.finishedRequests.put(id, true);
+      for (const [key, problem] of changed)
+        if (problem) scope.problems.put(key, problem);
+        else scope.problems.delete(key);
+      return this.#channels.map(({ id, name, outbox }) => {
+        const entries = messages.filter(({ to }) => to.includes(id)).map(({ entry }) => entry);
+        return { name, dropped: entries.length === 0 ? 0 : outbox.append(scope, entries) };
+      });
+    });
+    const missed = (events[0]?.seq ?? 0) - this.#cursor - 1;
+    this.#cursor = seq;
+    for (const [key, problem] of changed)
+      if (problem) this.#problems.set(key, problem);
+      else this.#problems.delete(key);
+    const warn = (message: string): void => reporter.log(message, { level: 'warning' });
+    if (missed > 0) warn(`notify: missed ${plural(missed, 'event')}; open problems are still reported`);
+    for (const { name, dropped } of overflows)
+      if (dropped > 0)
+        warn(`notify ${name}: dropped ${plural(dropped, 'message')}: more than ${MAX_QUEUED} were waiting`);
+  }
+
+  #observe(events: readonly StackEvent[]) {
+    const { nodes, pollMs, isSinglePass } = this.#options;
+    const findings = new Map<string, Finding>();
+    const observation: Observation = { scope: this.#scope, problems: this.#problems, events, findings, notices: [] };
+    observeEvents(observation);
+    observeStacks(observation);
+    observeFleet(observation, nodes, pollMs);
+    observeBackups(observation, this.#selectBackupStacks(events));
+    observeReplicas(observation);
+    const finishedRequests = this.#requests.observe(observation);
+    observeRemovals(observation);
+    if (isSinglePass)
+      for (const [key, finding] of findings)
+        if (finding.state === 'clear' || !OUTAGE_TOPICS.has(finding.content.topic))
+          findings.set(key, { ...finding, delayMs: 0 });
+    return { findings, notices: observation.notices, finishedRequests };
+  }
+
+  #selectBackupStacks(events: readonly StackEvent[]): ReadonlySet<string> {
+    const { store } = this.#scope.deps;
+    if (this.#backupTurns.length === 0) this.#backupTurns = store.allApplied().map(({ stack }) => stack);
+    const turns = this.#backupTurns.splice(
+      0,
+      this.#options.isSinglePass ? Number.POSITIVE_INFINITY : BACKUPS_PER_ROUND,
+    );
+    const named = events.filter(({ reason }) => BACKUP_EVENTS.has(reason)).map(({ stack }) => stack);
+    // The records of backups outlive their stack.
+    return new Set([...turns, ...named].filter((stack) => !isPseudoStack(stack) && store.applied(stack) !== null));
+  }
+
+  /** A commit that cannot be read in time is named without its subject. */
+  async #readSubjects(dispatches: readonly Dispatch[]): Promise<ReadonlyMap<string, string>> {
+    const { source, clock } = this.#scope.deps;
+    const subjects = new Map<string, string>();
+    const revisions = new Set(dispatches.flatMap(({ draft }) => draft.revision ?? []));
+    const read = async (id: string): Promise<void> => void subjects.set(id, (await source.commit(id)).subject);
+    if (revisions.size > 0) await waitAtMost(clock, COMMIT_TIMEOUT_MS, Promise.allSettled([...revisions].map(read)));
+    return subjects;
+  }
+}
+
+function addCommit(draft: Draft, subjects: ReadonlyMap<string, string>): Draft {
+  const subject = subjects.get(draft.revision ?? '');
+  if (draft.revision === undefined || subject === undefined) return draft;
+  return { ...draft, message: `${draft.message}\ncommit ${shortenRevision(draft.revision)}: ${subject}`.trim() };
+}

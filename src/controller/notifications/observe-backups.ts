@@ -1,0 +1,69 @@
+// Finds failed and overdue backups, failed drills and failing replicas.
+import { clear, type Finding, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
+import { describeStack } from '../../core/notify/stack-findings.ts';
+import { getBackupStatus } from '../../operations/backup/backup-schedule.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isLocked } from '../../state/leases.ts';
+import type { Observation } from './observation.ts';
+
+/** After a downtime, the controller gets this long to start the backups that it missed. */
+const OVERDUE_DELAY_MS = 60_000;
+
+export function observeBackups({ scope, findings }: Observation, stacks: Iterable<string>): void {
+  for (const stack of stacks) {
+    const backup = findBackupFinding(scope.ctx, stack);
+    if (backup) findings.set(toProblemKey('backup', stack), backup);
+    const drill = scope.deps.state.stack.lastDrills.get(stack);
+    if (!drill) continue;
+    const content = { topic: 'drill', message: drill.message };
+    findings.set(
+      toProblemKey('drill', stack),
+      drill.outcome === 'failed'
+        ? failing({
+            ...describeStack(stack, 'restore drill failed'),
+            ...content,
+            level: 'error',
+            reason: 'DrillFailed',
+          })
+        : clear({ ...describeStack(stack, 'restore drill passed'), ...content, reason: 'Drilled' }),
+    );
+  }
+}
+
+function findBackupFinding(ctx: OperationContext, stack: string): Finding | null {
+  const status = getBackupStatus(ctx, stack);
+  const describe = (summary: string, reason: string, message: string) => ({
+    ...describeStack(stack, summary),
+    topic: 'backup',
+    reason,
+    message,
+  });
+  if (status?.failing)
+    return failing({ ...describe('backup failed', 'BackupFailed', status.failing.message), level: 'error' });
+  if (status?.overdueSinceMs) {
+    const message = `the backup of ${new Date(status.overdueSinceMs).toISOString()} has not run`;
+    return failing({ ...describe('backup overdue', 'BackupOverdue', message), level: 'error' }, OVERDUE_DELAY_MS);
+  }
+  // A running backup is not overdue, but may still fail.
+  if (isLocked(ctx.deps, stack)) return null;
+  return status?.schedule && status.last
+    ? clear(describe('backup is up to date', 'BackedUp', `archive ${status.last.archive.slice(0, 12)}`))
+    : clear(describe('no backup is due', 'ScheduleChanged', 'the backup schedule was changed or removed'));
+}
+
+export function observeReplicas({ scope, problems, findings }: Observation): void {
+  const { archives, state } = scope.deps;
+  const names = (archives?.replicas ?? []).map(({ name }) => name);
+  for (const name of new Set([...names, ...listSubjects(problems, 'replica')])) {
+    const isConfigured = names.includes(name);
+    const failure = isConfigured ? state.archive.replicaFailures.get(name) : null;
+    const summary = failure ? 'replication failed' : isConfigured ? 'up to date' : 'no longer configured';
+    const content = { topic: 'replication', title: `replica ${name}: ${summary}`, message: failure?.message ?? '' };
+    findings.set(
+      toProblemKey('replica', name),
+      failure
+        ? failing({ ...content, level: 'error', reason: 'ReplicationFailed' })
+        : clear({ ...content, reason: isConfigured ? 'Replicated' : 'Removed' }),
+    );
+  }
+}

@@ -1,0 +1,91 @@
+// Finds the requests that wait or have finished, from the ledger.
+import { type Content, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
+import {
+  isTerminal,
+  REMOVED_FROM_BRANCH,
+  type RequestSnapshot,
+  type RequestState,
+  WAITING_REASON,
+} from '../../core/request/lifecycle.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
+import type { StackEvent } from '../../core/status/event.ts';
+import { isEventOfRequest } from '../../state/codecs/request-event.ts';
+import type { Observation } from './observation.ts';
+
+/** An approved request often waits briefly for a deploy of its stack. */
+const BLOCKED_DELAY_MS = 60_000;
+const MAX_SEARCHED_EVENTS = 10_000;
+
+const ENDINGS: Partial<Record<RequestState, Pick<Content, 'level' | 'reason'> & { readonly summary: string }>> = {
+  succeeded: { level: 'info', reason: 'RequestSucceeded', summary: 'succeeded' },
+  failed: { level: 'error', reason: 'RequestFailed', summary: 'failed' },
+  indeterminate: { level: 'error', reason: 'RequestIndeterminate', summary: 'was interrupted with an unknown outcome' },
+  refused: { level: 'warning', reason: 'RequestRefused', summary: 'was refused' },
+  expired: { level: 'warning', reason: 'RequestExpired', summary: 'expired' },
+  rejected: { level: 'info', reason: 'RequestRejected', summary: 'was rejected' },
+  withdrawn: { level: 'info', reason: 'RequestWithdrawn', summary: 'was withdrawn' },
+};
+
+export class RequestObserver {
+  /** The stack of each request, or undefined if it has none. Only its events name it. */
+  readonly #stacks = new Map<string, string | undefined>();
+
+  /** Returns the IDs of the requests whose end it reports. */
+  observe(observation: Observation): readonly string[] {
+    const { scope, problems, findings, notices } = observation;
+    const { trust, state } = scope.deps;
+    const snapshots = trust?.ledger?.snapshots() ?? [];
+    const reported = snapshots.length === 0 ? new Map() : state.notify.finishedRequests.entries();
+    const pending = snapshots.filter(({ id }) => !reported.has(id));
+    this.#findStacks(observation, pending);
+    const finished: string[] = [];
+    const present = new Set<string>();
+    for (const { id, state: requestState, reason, detail } of pending) {
+      const key = toProblemKey('request', id);
+      const ending = ENDINGS[requestState];
+      if (reason !== REMOVED_FROM_BRANCH || isTerminal(requestState)) present.add(id);
+      if (!present.has(id)) continue;
+      if (ending) {
+        const content = { ...this.#describe(id, ending.summary, detail), level: ending.level, reason: ending.reason };
+        findings.set(key, { state: 'clear', content, delayMs: 0 });
+        notices.push({ content, coveredBy: [key] });
+        finished.push(id);
+      } else if (requestState === 'awaitingApprovals') {
+        const content = this.#describe(
+          id,
+          'waits for approval',
+          `${detail}\nrun \`windlass approve ${id}\` in a clone`,
+        );
+        findings.set(key, failing({ ...content, level: 'warning', reason: 'RequestAwaitsApproval' }));
+      } else if (reason === WAITING_REASON) {
+        const content = this.#describe(id, 'is approved but cannot start', detail);
+        findings.set(key, failing({ ...content, level: 'warning', reason: 'RequestBlocked' }, BLOCKED_DELAY_MS));
+      }
+    }
+    for (const id of listSubjects(problems, 'request').filter((open) => !present.has(open))) {
+      const content = this.#describe(id, 'was removed', 'the request is no longer in git');
+      findings.set(toProblemKey('request', id), {
+        state: 'clear',
+        content: { ...content, level: 'info', reason: 'Removed' },
+        delayMs: 0,
+      });
+    }
+    return finished;
+  }
+
+  /** Searches the whole event log only for a request that it sees for the first time. */
+  #findStacks({ scope, problems, events }: Observation, pending: readonly RequestSnapshot[]): void {
+    const hasNew = pending.some(({ id }) => !this.#stacks.has(id));
+    const searched: readonly StackEvent[] = hasNew ? scope.deps.store.events({ limit: MAX_SEARCHED_EVENTS }) : events;
+    for (const { id } of pending) {
+      const stack = searched.findLast((event) => !isPseudoStack(event.stack) && isEventOfRequest(event, id))?.stack;
+      this.#stacks.set(id, stack ?? this.#stacks.get(id) ?? problems.get(toProblemKey('request', id))?.stack);
+    }
+  }
+
+  #describe(id: string, summary: string, message: string): Omit<Content, 'level' | 'reason'> {
+    const stack = this.#stacks.get(id);
+    const title = `${stack === undefined ? '' : `${stack}: `}request ${id} ${summary}`;
+    return { topic: 'request', request: id, ...(stack === undefined ? {} : { stack }), title, message };
+  }
+}

@@ -1,0 +1,233 @@
+// Which changes of state give a message, and which do not.
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import type { RequestSnapshot } from '../../../src/core/request/lifecycle.ts';
+import { publishEvent } from '../../../src/state/event-bus.ts';
+import { compose, declare, READY } from '../node-fleet.ts';
+import { NotifyFleet, type TestReceiver } from './notify-fleet.ts';
+
+let fleet: NotifyFleet;
+let all: TestReceiver;
+beforeEach(() => {
+  fleet = new NotifyFleet();
+  all = fleet.addReceiver('all');
+});
+afterEach(() => fleet.dispose());
+
+const SHOP = 'stacks/shop/compose.yaml';
+const BROKEN = 'services: [';
+
+async function deploy(files: Record<string, string> = { [SHOP]: compose() }): Promise<void> {
+  fleet.push(files);
+  await fleet.start();
+  await fleet.wait(6_000);
+  expect(all.take().every((message) => message.startsWith('notice Deployed'))).toBe(true);
+}
+
+describe('deploys', () => {
+  it('reports a deploy with its commit', async () => {
+    const revision = fleet.push({ [SHOP]: compose() });
+    await fleet.start();
+    await fleet.wait(6_000);
+    const { subject } = await fleet.sim.source.commit(revision);
+    expect(all.delivered).toMatchObject([
+      { status: 'notice', level: 'info', topic: 'deploy', reason: 'Deployed', stack: 'shop', revision },
+    ]);
+    expect(all.delivered[0]?.message).toContain(subject);
+  });
+
+  it('gives one failure and one recovery for ten different failures across a restart', async () => {
+    const errors = fleet.addReceiver('errors', { levels: ['error'] });
+    const info = fleet.addReceiver('info', { levels: ['info'] });
+    const other = fleet.addReceiver('other', { stacks: ['blog*'] });
+    await deploy();
+    for (let attempt = 0; attempt < 10; attempt++) {
+      fleet.push({ [SHOP]: attempt % 3 === 2 ? BROKEN : compose(`missing:${attempt}`) });
+      await fleet.wait(4_000);
+      expect(fleet.readReady('shop')?.status).not.toBe('True');
+      if (attempt === 4) await fleet.restart();
+    }
+    fleet.push({ [SHOP]: compose('busybox:1') });
+    await fleet.until({ shop: READY });
+    await fleet.wait(5_000);
+    const pair = ['firing ImageMissing shop', 'resolved Recovered shop'];
+    expect([all.take(), errors.take(), other.take()]).toEqual([pair, pair, []]);
+    expect(info.take()).toEqual(['notice Deployed shop', 'notice Deployed shop']);
+  });
+
+  it('reports a failure and its rollback in one message', async () => {
+    await deploy(declare('shop', 'rollback: auto'));
+    fleet.sim.world.failNext('up', new Fault('SERVICE_CRASHED', 'web exited'), 1);
+    fleet.push({ [SHOP]: compose('busybox:1') });
+    await fleet.until({ shop: 'False RolledBack' });
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['firing RolledBack shop']);
+  });
+
+  it('closes the problem of a stack that is removed, in one message', async () => {
+    await deploy({ ...declare('a', ''), ...declare('b', ''), ...declare('c', ''), ...declare('d', '') });
+    fleet.push({ 'stacks/a/compose.yaml': BROKEN });
+    await fleet.wait(4_000);
+    fleet.push({ 'stacks/a/compose.yaml': null, 'stacks/a/stack.yaml': null });
+    await fleet.wait(8_000);
+    expect(all.take()).toEqual(['firing InvalidSpec a', 'resolved Removed a']);
+  });
+
+  it('reports a guarded prune once for all its stacks', async () => {
+    const files = { ...declare('a', ''), ...declare('b', '') };
+    await deploy({ ...files, [SHOP]: compose() });
+    fleet.push(Object.fromEntries(Object.keys(files).map((path) => [path, null])));
+    await fleet.wait(4_000);
+    fleet.push(files);
+    await fleet.wait(4_000);
+    expect(all.take()).toEqual(['firing PruneGuarded local', 'resolved PruneEnded local']);
+  });
+
+  it('on the first start reports the current problems but no history', async () => {
+    const receivers = fleet.receivers.splice(0);
+    await deploy({ [SHOP]: compose(), 'stacks/blog/compose.yaml': BROKEN });
+    fleet.receivers = receivers;
+    await fleet.restart();
+    await fleet.wait(4_000);
+    expect(all.take()).toEqual(['firing InvalidSpec blog']);
+  });
+
+  it('reports what another process deployed while no controller ran', async () => {
+    await deploy();
+    await fleet.stop();
+    publishEvent(fleet.sim.deps, { stack: 'shop', level: 'info', reason: 'Deployed', message: '', revision: '' });
+    await fleet.restart();
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['notice Deployed shop']);
+  });
+
+  it('stores and sends no secret', async () => {
+    await deploy();
+    fleet.sim.hidden.push('hunter2');
+    all.answer = { outcome: 'retry', detail: 'echoed hunter2' };
+    const event = { atMs: fleet.sim.clock.nowMs(), stack: 'shop', level: 'info', revision: '' } as const;
+    fleet.sim.deps.store.appendEvent({ ...event, reason: 'Deployed', message: 'with hunter2' });
+    await fleet.wait(3_000);
+    const stored = JSON.stringify([...fleet.sim.deps.store.values('notify-')]);
+    expect(stored).toContain('with [redacted]');
+    expect(stored).not.toContain('hunter2');
+  });
+});
+
+describe('running stacks', () => {
+  const removeContainers = () => {
+    for (const id of [...fleet.sim.world.engine.containers.keys()]) fleet.sim.world.remove(id);
+  };
+
+  it('is silent about a heal, and reports drift that keeps coming back', async () => {
+    await deploy();
+    removeContainers();
+    await fleet.wait(15_000);
+    expect(all.take()).toEqual([]);
+    for (let round = 0; round < 5; round++) {
+      removeContainers();
+      await fleet.wait(20_000);
+    }
+    expect(all.take()).toEqual(['firing PersistentDrift shop']);
+  });
+});
+
+describe('outages', () => {
+  it('reports a node once for all its stacks, across a restart, and ignores a blip', async () => {
+    const attic = fleet.addReceiver('attic', { stacks: ['a'] });
+    const local = fleet.addReceiver('local', { stacks: ['*@local'] });
+    await deploy({ ...declare('a', 'node: attic'), ...declare('b', 'node: attic'), [SHOP]: compose() });
+    expect([attic.take(), local.take()]).toEqual([['notice Deployed a@attic'], ['notice Deployed shop']]);
+    fleet.worlds.attic.setReachable(false);
+    await fleet.wait(5_000);
+    fleet.worlds.attic.setReachable(true);
+    await fleet.wait(40_000);
+    expect(all.take()).toEqual([]);
+    fleet.worlds.attic.setReachable(false);
+    await fleet.wait(40_000);
+    await fleet.restart();
+    await fleet.wait(15_000);
+    fleet.worlds.attic.setReachable(true);
+    await fleet.wait(45_000);
+    const pair = ['firing EngineUnreachable attic', 'resolved EngineRecovered attic'];
+    expect([all.take(), attic.take(), local.take()]).toEqual([pair, pair, []]);
+  });
+
+  it('reports an unreachable source after its delay', async () => {
+    await deploy();
+    const { source } = fleet.sim;
+    const fetch = source.fetch;
+    source.fetch = () => Promise.reject(new Fault('GIT_UNREACHABLE', `no route at ${fleet.sim.clock.nowMs()}`));
+    await fleet.wait(20_000);
+    expect(all.take()).toEqual([]);
+    await fleet.wait(20_000);
+    source.fetch = fetch;
+    await fleet.wait(4_000);
+    expect(all.take()).toEqual(['firing SourceUnreachable', 'resolved SourceRecovered']);
+  });
+});
+
+describe('backups and requests', () => {
+  it('reports failed backups, drills and replicas from the stored state, without any event', async () => {
+    fleet.overrides = { archives: { replicas: [{ name: 'offsite' }], store: { list: async () => [] } } };
+    await deploy(declare('shop', 'backup:\n  schedule: "0 0 1 6 *"'));
+    const { stack, archive } = fleet.sim.deps.state;
+    const atMs = fleet.sim.clock.nowMs();
+    const failure = { failures: 1, sinceMs: atMs, nextMs: atMs + 1e9, code: 'ARCHIVE_FAILED', message: 'disk full' };
+    const drill = { archive: 'a', code: '', message: '', atMs, durationMs: 1 };
+    stack.backupFailures.put('shop', failure);
+    stack.lastDrills.put('shop', { ...drill, outcome: 'failed' });
+    archive.replicaFailures.put('offsite', failure);
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['firing BackupFailed shop', 'firing DrillFailed shop', 'firing ReplicationFailed']);
+    stack.backupFailures.delete('shop');
+    stack.lastBackups.put('shop', { archive: 'a', sizeBytes: 1, payloads: 1, atMs, durationMs: 1 });
+    stack.lastDrills.put('shop', { ...drill, outcome: 'verified' });
+    archive.replicaFailures.delete('offsite');
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['resolved BackedUp shop', 'resolved Drilled shop', 'resolved Replicated']);
+  });
+
+  it('reports an overdue backup', async () => {
+    await deploy(declare('shop', 'backup:\n  schedule: "0 0 1 6 *"'));
+    const { stack } = fleet.sim.deps.state;
+    await fleet.stop();
+    fleet.worlds.local.setReachable(false);
+    stack.backupSchedules.put('shop', { schedule: '0 0 1 6 *', sinceMs: 0 });
+    await fleet.runOnce();
+    expect(all.take()).toEqual(['firing BackupOverdue shop']);
+  });
+
+  it('reports a request that waits and its end, but none that ended before the first start', async () => {
+    const snapshots = new Map<string, Partial<RequestSnapshot>>();
+    const update = (id: string, state: RequestSnapshot['state']) => {
+      snapshots.set(id, { id, state, reason: '', detail: '' });
+      const message = `${id} ${state}`;
+      publishEvent(fleet.sim.deps, { stack: 'shop', level: 'info', reason: 'Request', message, revision: '' });
+    };
+    const other = fleet.addReceiver('other', { stacks: ['blog'] });
+    const errors = fleet.addReceiver('errors', { levels: ['error'] });
+    await deploy();
+    await fleet.stop();
+    fleet.sim.deps.state.notify.cursor.delete();
+    update('old', 'succeeded');
+    // The ledger is a double, so the source must not be accepted through it.
+    fleet.sim.source.fetch = () => Promise.reject(new Fault('GIT_UNREACHABLE', 'offline'));
+    fleet.sim.source.tip = async () => null;
+    fleet.overrides = { trust: { ledger: { snapshots: () => [...snapshots.values()] } } };
+    await fleet.start();
+    update('first', 'awaitingApprovals');
+    await fleet.wait(3_000);
+    update('first', 'failed');
+    update('second', 'succeeded');
+    await fleet.wait(3_000);
+    await fleet.restart();
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual([
+      'firing RequestAwaitsApproval first',
+      'notice RequestSucceeded second',
+      'resolved RequestFailed first',
+    ]);
+    expect([other.take(), errors.take()]).toEqual([[], ['notice RequestFailed first']]);
+  });
+});
