@@ -4,7 +4,8 @@ import type { ReceiverFilter, ReceiverKind } from '../core/notify/receiver-setti
 
 /** `detail` is one line for the operator. It contains no URL path and no credential, so it may be stored. */
 export type SendResult =
-  | { readonly outcome: 'delivered' }
+  /** `warning` names the recipients of an e-mail that the server rejected while it accepted others. */
+  | { readonly outcome: 'delivered'; readonly warning?: string }
   /** `afterMs` is the wait that the receiver asked for, at most one day. */
   | { readonly outcome: 'retry'; readonly detail: string; readonly afterMs?: number }
   /** Sending the same message again would not help. */

@@ -1,9 +1,9 @@
 // Sends one HTTP request to a forge, through the same proxy and with the same CA certificates as git.
-import { Agent as HttpAgent, type IncomingHttpHeaders, type IncomingMessage, request as requestHttp } from 'node:http';
-import { Agent as HttpsAgent, request as requestHttps } from 'node:https';
-import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { SecureContext } from 'node:tls';
 import { Fault } from '../../core/fault.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
+import { createTrust, findProxyProblem, openRequest } from '../http/outbound.ts';
 import { readCaFile } from './credential-files.ts';
 
 export interface TransportOptions {
@@ -32,20 +32,16 @@ export interface HttpResponse {
 const TIMEOUT_MS = 20_000;
 export const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 
-let defaultTrust: SecureContext | undefined;
-
 /** Follows no redirect. Throws FORGE_UNREACHABLE if there is no complete response. */
 export async function sendRequest(request: HttpRequest, options: TransportOptions): Promise<HttpResponse> {
   const { method, url, body, signal } = request;
   const unreachable = (problem: string): Fault =>
     new Fault('FORGE_UNREACHABLE', `the forge at ${url.origin} ${problem}`);
-  const isHttps = url.protocol === 'https:';
-  const trust = isHttps ? await loadTrust(options) : {};
-  const proxyEnv = readProxyVariables(options.env);
-  // Node.js would ignore another kind of proxy and connect directly.
-  if (!/^$|^https?:/.test(isHttps ? proxyEnv.https_proxy : proxyEnv.http_proxy) && !isExempt(url, proxyEnv.no_proxy))
-    throw unreachable('can be reached only through an HTTP proxy; set https_proxy to one, or add the host to no_proxy');
-  const deadline = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
+  const { env, timeoutMs = TIMEOUT_MS } = options;
+  const trust = url.protocol === 'https:' ? await loadTrust(options) : {};
+  const proxyProblem = findProxyProblem(url, env);
+  if (proxyProblem) throw unreachable(proxyProblem);
+  const deadline = AbortSignal.timeout(timeoutMs);
   const abort = signal ? AbortSignal.any([signal, deadline]) : deadline;
   const headers = {
     'User-Agent': 'windlass',
@@ -56,15 +52,10 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   const chunks: Buffer[] = [];
   let size = 0;
   try {
-    // The agent's timeout closes a tunnel that a proxy never completes.
-    const agent = new (isHttps ? HttpsAgent : HttpAgent)({ proxyEnv, timeout: options.timeoutMs ?? TIMEOUT_MS });
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      // A request that still waits for its tunnel does not report an abort.
-      abort.addEventListener('abort', () => reject(abort.reason), { once: true });
-      (isHttps ? requestHttps : requestHttp)(url, { method, headers, agent, signal: abort, ...trust }, resolve)
-        .on('error', reject)
-        .end(body === undefined ? undefined : toAsciiJson(body));
-    });
+    const response = await openRequest(
+      { method, url, headers, body: body === undefined ? undefined : toAsciiJson(body), signal: abort },
+      { env, trust, timeoutMs },
+    );
     for await (const chunk of response as AsyncIterable<Buffer>) {
       size += chunk.length;
       if (size > MAX_RESPONSE_BYTES) throw unreachable('sent a response larger than 16 MiB');
@@ -93,24 +84,5 @@ function toAsciiJson(value: unknown): string {
 
 async function loadTrust({ caFile, env }: TransportOptions): Promise<{ secureContext: SecureContext }> {
   const file = caFile || env['GIT_SSL_CAINFO'] || env['SSL_CERT_FILE'];
-  if (file) return { secureContext: createSecureContext({ ca: await readCaFile(file) }) };
-  // Git trusts the CAs of the operating system, which Node.js ignores by default.
-  defaultTrust ??= createSecureContext({ ca: [...getCACertificates('default'), ...getCACertificates('system')] });
-  return { secureContext: defaultTrust };
-}
-
-/** Reads the variables as git does: `all_proxy` is the fallback, and a proxy without a scheme uses HTTP. */
-function readProxyVariables(env: TransportOptions['env']): Record<'http_proxy' | 'https_proxy' | 'no_proxy', string> {
-  const fallback = env['all_proxy'] || env['ALL_PROXY'] || '';
-  const withScheme = (proxy: string): string => (proxy === '' || proxy.includes('://') ? proxy : `http://${proxy}`);
-  return {
-    http_proxy: withScheme(env['http_proxy'] || fallback),
-    https_proxy: withScheme(env['https_proxy'] || env['HTTPS_PROXY'] || fallback),
-    no_proxy: env['no_proxy'] || env['NO_PROXY'] || '',
-  };
-}
-
-function isExempt({ hostname }: URL, noProxy: string): boolean {
-  const domains = noProxy.split(',').map((entry) => entry.trim().replace(/^\./, ''));
-  return domains.some((domain) => domain === '*' || `.${hostname}`.endsWith(`.${domain}`));
+  return createTrust(file ? await readCaFile(file) : undefined);
 }

@@ -25,4 +25,5 @@ export interface ReceiverSettings extends ReceiverFilter {
   readonly priority?: Readonly<Partial<Record<NotificationLevel, number>>>;
   readonly from?: string;
   readonly to?: readonly string[];
+  readonly starttls?: boolean;
 }

@@ -1,0 +1,70 @@
+// What a sender needs for one attempt to deliver a notification, including the receiver's secret files.
+import type { SecureContext } from 'node:tls';
+import type { Notification } from '../../core/notify/notification.ts';
+import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
+import { oneLine } from '../../core/escape-text.ts';
+import { truncate } from '../../core/notify/plain-text.ts';
+import type { SendResult } from '../../ports/receiver.ts';
+import { readCaFile, readSmallFile } from '../forge/credential-files.ts';
+import { createTrust, type Environment } from '../http/outbound.ts';
+import { Redactor, redactor } from '../process/redact.ts';
+
+export const TIMEOUT_MS = 15_000;
+const MAX_SECRET_BYTES = 16 * 1024;
+const MAX_QUOTE_LENGTH = 200;
+
+export type Sender = (notification: Notification, attempt: Attempt) => Promise<SendResult>;
+
+/** A problem with the settings or their files. Its message contains no secret. */
+export class SettingsError extends Error {}
+
+export class Attempt {
+  readonly settings: ReceiverSettings;
+  /** The source of the proxy and CA variables. */
+  readonly env: Environment;
+  readonly nowMs: number;
+  /** Aborts at the time limit, or when the caller cancels. */
+  readonly signal: AbortSignal;
+  /** Also gets the parts of the URL, which may be ordinary words that the process-wide redactor must not hide. */
+  readonly #redactor = new Redactor();
+
+  constructor(fields: Pick<Attempt, 'settings' | 'env' | 'nowMs' | 'signal'>) {
+    this.settings = fields.settings;
+    this.env = fields.env;
+    this.nowMs = fields.nowMs;
+    this.signal = fields.signal;
+  }
+
+  /** Returns null if the key is not set. The file is read for each attempt, so it can be rotated. */
+  async readSecret(key: 'urlFile' | 'secretFile' | 'tokenFile' | 'passwordFile'): Promise<string | null> {
+    const path = this.settings[key];
+    if (path === undefined) return null;
+    const createError = (reason: string): Error => new SettingsError(`the ${key} ${path} ${reason}`);
+    const secret = (await readSmallFile(path, MAX_SECRET_BYTES, createError)).trim();
+    if (secret === '') throw createError('is empty');
+    if (key !== 'secretFile' && /\p{Cc}/u.test(secret)) throw createError('must contain a single line');
+    redactor.add(secret);
+    return secret;
+  }
+
+  async readHttpUrl(): Promise<URL> {
+    const url = URL.parse((await this.readSecret('urlFile')) ?? this.settings.url ?? '');
+    if (!url || !/^https?:$/.test(url.protocol))
+      throw new SettingsError(`${this.settings.urlFile ?? '`url`'} does not contain a valid http or https URL`);
+    const { hostname, username, password, pathname, searchParams } = url;
+    for (const part of [hostname, username, password, pathname, ...pathname.split('/'), ...searchParams.values()])
+      this.#redactor.add(part);
+    return url;
+  }
+
+  /** GIT_SSL_CAINFO is left out: the private CA of a git server would make every public service fail. */
+  async loadTrust(): Promise<{ secureContext: SecureContext }> {
+    const file = this.settings.caFile ?? this.env['SSL_CERT_FILE'];
+    return createTrust(file ? await readCaFile(file) : undefined);
+  }
+
+  /** Makes text from the receiver safe to log and store. An error page often repeats the requested path. */
+  quote(text: string): string {
+    return truncate(oneLine(this.#redactor.redact(redactor.redact(text))), MAX_QUOTE_LENGTH);
+  }
+}

@@ -1,0 +1,69 @@
+// Sends a notification as a plain-text e-mail over SMTP.
+import { domainToASCII } from 'node:url';
+import { createTransport } from 'nodemailer';
+import type { Notification } from '../../core/notify/notification.ts';
+import { formatDetails, formatTitle } from '../../core/notify/plain-text.ts';
+import type { SendResult } from '../../ports/receiver.ts';
+import type { Attempt, Sender } from './attempt.ts';
+
+const MAX_TEXT_LENGTH = 16_000;
+const MAX_RESPONSE_BYTES = 16 * 1024;
+
+interface SmtpError extends Error {
+  readonly code?: string;
+  readonly responseCode?: number;
+  readonly response?: string;
+}
+
+export const sendEmail: Sender = async (notification, attempt) => {
+  const { url = '', username = '', caFile, starttls, from = '', to = [] } = attempt.settings;
+  const { protocol, hostname, port } = new URL(url);
+  const isTls = protocol === 'smtps:';
+  const password = await attempt.readSecret('passwordFile');
+  const transport = createTransport({
+    host: hostname.replace(/^\[|\]$/g, ''),
+    port: Number(port) || (isTls ? 465 : 587),
+    secure: isTls,
+    requireTLS: password !== null || caFile !== undefined || starttls === true,
+    ignoreTLS: starttls === false,
+    tls: await attempt.loadTrust(),
+    maxResponseSize: MAX_RESPONSE_BYTES,
+    socketCloseTimeout: 0,
+    // Without `forceAuth`, the login would be skipped silently if the server did not offer one.
+    ...(password !== null && { auth: { user: username, pass: password }, forceAuth: true }),
+  });
+  try {
+    const message = { from, to: [...to], ...buildMessage(notification, from), signal: attempt.signal };
+    const { rejected = [] } = await transport.sendMail(message);
+    // Another attempt would send the message twice to the other recipients.
+    if (rejected.length === 0) return { outcome: 'delivered' };
+    return { outcome: 'delivered', warning: `the server rejected ${attempt.quote(rejected.join(', '))}` };
+  } catch (error) {
+    if (attempt.signal.aborted) throw error;
+    return classifyError(error as SmtpError, attempt);
+  } finally {
+    transport.close();
+  }
+};
+
+function buildMessage(notification: Notification, from: string) {
+  const domain = domainToASCII(from.slice(from.lastIndexOf('@') + 1).replace('>', '')) || 'windlass.invalid';
+  return {
+    // A mail program would decode text that looks like an RFC 2047 word, and show what the escaping never saw.
+    subject: `[Windlass] ${formatTitle(notification).replaceAll('=?', '= ?')}`,
+    text: `${[formatDetails(notification, MAX_TEXT_LENGTH), notification.url].filter(Boolean).join('\n')}\n`,
+    date: new Date(notification.time),
+    messageId: `<${encodeURIComponent(notification.id)}@${domain}>`,
+    // This keeps out-of-office replies away (RFC 3834).
+    headers: { 'Auto-Submitted': 'auto-generated' },
+  };
+}
+
+function classifyError({ code, responseCode, response = '', message }: SmtpError, attempt: Attempt): SendResult {
+  if (responseCode === undefined) {
+    const help = /certificate/i.test(message) ? '; for a private CA, set `caFile`' : '';
+    return { outcome: 'retry', detail: `the SMTP connection failed: ${attempt.quote(message)}${help}` };
+  }
+  const subject = code === 'ETLS' ? 'STARTTLS is required, but the server responded with' : 'SMTP';
+  return { outcome: responseCode >= 500 ? 'refused' : 'retry', detail: `${subject} ${attempt.quote(response)}` };
+}

@@ -1,0 +1,77 @@
+// Posts a message to an HTTP receiver and classifies the response.
+import type { IncomingMessage } from 'node:http';
+import { parseRetryAfter } from '../../core/notify/retry-after.ts';
+import type { SendResult } from '../../ports/receiver.ts';
+import { findProxyProblem, openRequest } from '../http/outbound.ts';
+import { type Attempt, SettingsError, TIMEOUT_MS } from './attempt.ts';
+
+const MAX_RESPONSE_BYTES = 16 * 1024;
+const TRANSIENT_STATUSES = new Set([408, 425, 429]);
+/** Traefik responds with this while the container behind it restarts, for example during a deploy of ntfy. */
+const PROXY_NOT_FOUND = '404 page not found';
+
+export const JSON_CONTENT = { 'Content-Type': 'application/json' };
+
+/** Follows no redirect, because the new address would get the credentials. Throws if there is no response. */
+export async function post(
+  url: URL,
+  headers: Readonly<Record<string, string>>,
+  body: string,
+  attempt: Attempt,
+): Promise<SendResult> {
+  const { env, signal } = attempt;
+  const problem = findProxyProblem(url, env);
+  if (problem) throw new SettingsError(`the server ${problem}`);
+  const trust = url.protocol === 'https:' ? await attempt.loadTrust() : {};
+  const response = await openRequest(
+    { method: 'POST', url, headers: { 'User-Agent': 'windlass', ...headers }, body, signal },
+    { env, trust, timeoutMs: TIMEOUT_MS },
+  );
+  try {
+    return await classifyResponse(response, attempt);
+  } finally {
+    response.destroy();
+  }
+}
+
+async function classifyResponse(response: IncomingMessage, attempt: Attempt): Promise<SendResult> {
+  const status = response.statusCode ?? 0;
+  if (status >= 200 && status < 300) return { outcome: 'delivered' };
+  if (status >= 300 && status < 400)
+    return { outcome: 'refused', detail: `HTTP ${status}: redirects are not followed; configure the final URL` };
+  const text = (await readStart(response)).trim();
+  const fields = parseFields(text);
+  // Slack responds with one word. The other services explain the error in a JSON field.
+  const reason = [fields['error'], fields['message'], /^[a-z_]{1,50}$/.exec(text)?.[0]].find(
+    (value) => typeof value === 'string',
+  );
+  const detail = `HTTP ${status}${reason ? `: ${attempt.quote(reason)}` : ''}`;
+  if (status < 500 && !TRANSIENT_STATUSES.has(status) && text !== PROXY_NOT_FOUND)
+    return { outcome: 'refused', detail };
+  const afterMs =
+    parseRetryAfter(response.headers['retry-after'] ?? '', attempt.nowMs) ??
+    parseRetryAfter(typeof fields['retry_after'] === 'number' ? String(fields['retry_after']) : '', attempt.nowMs);
+  return { outcome: 'retry', detail, ...(afterMs === null ? {} : { afterMs }) };
+}
+
+/** The status decides the outcome, so a body that is too long or breaks off only loses its explanation. */
+async function readStart(response: IncomingMessage): Promise<string> {
+  let body = Buffer.alloc(0);
+  try {
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      body = Buffer.concat([body, chunk]);
+      if (body.length > MAX_RESPONSE_BYTES) return '';
+    }
+  } catch {
+    return '';
+  }
+  return body.toString();
+}
+
+function parseFields(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return JSON.parse(text) ?? {};
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,48 @@
+// Makes one attempt to deliver a notification with the sender of the receiver's kind, within a time limit.
+import { Fault } from '../../core/fault.ts';
+import type { Notification } from '../../core/notify/notification.ts';
+import type { ReceiverKind, ReceiverSettings } from '../../core/notify/receiver-settings.ts';
+import type { SendResult } from '../../ports/receiver.ts';
+import { isTlsErrorCode } from '../docker/api/tls.ts';
+import { Attempt, type Sender, SettingsError, TIMEOUT_MS } from './attempt.ts';
+import { sendDiscord, sendSlack } from './chat.ts';
+import { sendNtfy } from './ntfy.ts';
+import { sendWebhook } from './webhook.ts';
+
+const SENDERS: Readonly<Record<ReceiverKind, Sender>> = {
+  webhook: sendWebhook,
+  slack: sendSlack,
+  discord: sendDiscord,
+  ntfy: sendNtfy,
+  email: async (notification, attempt) => (await import('./email.ts')).sendEmail(notification, attempt),
+};
+
+export interface SendOptions extends Pick<Attempt, 'env' | 'nowMs'> {
+  readonly signal?: AbortSignal | undefined;
+  readonly timeoutMs?: number;
+}
+
+/** Rejects only if `signal` aborts. */
+export async function sendNotification(
+  settings: ReceiverSettings,
+  notification: Notification,
+  { env, nowMs, signal, timeoutMs = TIMEOUT_MS }: SendOptions,
+): Promise<SendResult> {
+  const deadline = AbortSignal.timeout(timeoutMs);
+  const attempt = new Attempt({ settings, env, nowMs, signal: AbortSignal.any([deadline, ...(signal ? [signal] : [])]) });
+  try {
+    return await SENDERS[settings.kind](notification, attempt);
+  } catch (error) {
+    signal?.throwIfAborted();
+    // The operator can repair a file or the network, and then the message should still arrive.
+    return { outcome: 'retry', detail: deadline.aborted ? 'the server did not respond in time' : describeError(error) };
+  }
+}
+
+function describeError(error: unknown): string {
+  if (error instanceof SettingsError || error instanceof Fault) return error.message;
+  // Only the code is shown, because the message may contain the URL or the password of a proxy.
+  const { code, name } = error as NodeJS.ErrnoException;
+  if (code && isTlsErrorCode(code)) return `the TLS handshake failed (${code}); for a private CA, set \`caFile\``;
+  return `the server cannot be reached (${code ?? name})`;
+}
