@@ -1,0 +1,64 @@
+// The e-mail sender against a scripted SMTP server, for logins and for replies that a healthy sink does not give.
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { createServer as createTlsServer } from 'node:tls';
+import { expect, it, onTestFinished } from 'vitest';
+import { createCertificate, send, writeTemporary } from './fixture.ts';
+
+const MAIL = { kind: 'email', from: 'windlass@example.org', to: ['a@example.org', 'b@example.org'] } as const;
+const REPLIES = { EHLO: '250-sink\r\n250 AUTH PLAIN', STARTTLS: '502 no', AUTH: '235 ok', DATA: '354 go', '': '250 ok' };
+
+/** `replies` maps the start of a command to its reply. An empty reply is never sent. */
+async function listen(replies: Record<string, string> = {}, tls?: { key: Buffer; cert: Buffer }) {
+  const commands: string[] = [];
+  const script = [...Object.entries(replies), ...Object.entries(REPLIES)];
+  const converse = (socket: Socket): void => {
+    socket.write('220 sink\r\n');
+    createInterface(socket)
+      .on('error', () => socket.destroy())
+      .on('line', (line) => {
+        if (commands.at(-1) === 'DATA' && line !== '.') return;
+        commands.push(line);
+        const reply = script.find(([start]) => line.startsWith(start))?.[1];
+        if (reply) socket.write(`${reply}\r\n`);
+      });
+  };
+  const server = (tls ? createTlsServer(tls, converse) : createServer(converse)).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  return { url: `smtp${tls ? 's' : ''}://127.0.0.1:${(server.address() as AddressInfo).port}`, commands };
+}
+
+const createLogin = () => ({ username: 'ops', passwordFile: writeTemporary('the-mail-password\n') });
+
+it('logs in over TLS, but only to a server that it trusts', async () => {
+  const { certFile, ...tls } = createCertificate();
+  const { url, commands } = await listen({}, tls);
+  expect(await send({ ...MAIL, url, ...createLogin() })).toMatchObject({ outcome: 'retry' });
+  expect(commands).toEqual([]);
+  expect(await send({ ...MAIL, url, ...createLogin(), caFile: certFile })).toEqual({ outcome: 'delivered' });
+  expect(commands).toContain(`AUTH PLAIN ${btoa('\0ops\0the-mail-password')}`);
+});
+
+it('sends neither password nor message if a required STARTTLS is missing', async () => {
+  const { url, commands } = await listen();
+  for (const settings of [createLogin(), { starttls: true }, { caFile: createCertificate().certFile }])
+    expect(await send({ ...MAIL, url, ...settings })).toMatchObject({ outcome: 'refused' });
+  expect(commands.filter((command) => !/^(EHLO|STARTTLS)/.test(command))).toEqual([]);
+});
+
+it.each([
+  [{ MAIL: '421 busy' }, { outcome: 'retry' }],
+  [{ RCPT: '450 greylisted' }, { outcome: 'retry' }],
+  [{ RCPT: '550 unknown' }, { outcome: 'refused' }],
+  [{ '.': '554 spam' }, { outcome: 'refused' }],
+  [{ 'RCPT TO:<b': '550 unknown' }, { outcome: 'delivered', warning: expect.stringContaining('b@example.org') }],
+])('classifies %o', async (replies, result) => {
+  expect(await send({ ...MAIL, url: (await listen(replies)).url })).toMatchObject(result);
+});
+
+it('gives up on a silent server at the time limit', async () => {
+  const { url } = await listen({ MAIL: '' });
+  expect(await send({ ...MAIL, url }, {}, { timeoutMs: 100 })).toMatchObject({ outcome: 'retry' });
+});

@@ -1,0 +1,135 @@
+// Notifications to a real ntfy server and a real SMTP sink: from a controller, and from the senders alone.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createCertificate, FAILURE, send, writeTemporary } from '../adapters/notify/fixture.ts';
+import { Fleet, until } from '../e2e/fleet.ts';
+import { type Ntfy, startNtfy, startSmtpSink } from '../notification-servers.ts';
+
+const MAIL = { kind: 'email', from: 'Windlass <windlass@example.org>', to: ['ops@example.org'] } as const;
+
+let ntfy: Ntfy;
+beforeAll(async () => {
+  ntfy = await startNtfy();
+}, 180_000);
+afterAll(() => ntfy?.stop());
+
+async function openSink(...options: string[]) {
+  const sink = await startSmtpSink(...options);
+  onTestFinished(sink.stop);
+  return sink;
+}
+
+it('sends one failure and one recovery for a stack that fails ten times, across a restart', async () => {
+  const [STACK, MARKER, TOPIC] = ['wlt-notify-web', 'wlt-notify-marker', 'a-secret-topic'];
+  const sink = await openSink();
+  const fleet = new Fleet();
+  onTestFinished(() => fleet.dispose());
+  const levels = ['warning', 'error'];
+  const notify = [
+    { kind: 'ntfy', urlFile: writeTemporary(`${ntfy.url}/${TOPIC}`), tokenFile: writeTemporary(ntfy.token), levels },
+    { ...MAIL, url: `smtp://127.0.0.1:${sink.port}`, levels },
+  ];
+  const settings = { apiVersion: 'windlass/v1', kind: 'Controller', notify };
+  writeFileSync(join(fleet.dir, 'windlass.yaml'), JSON.stringify(settings));
+
+  /** Pushes a version that runs `program`, and waits until its deploy has ended with `outcome`. */
+  async function deploy(stack: string, program: string, outcome: RegExp): Promise<void> {
+    const app = { image: 'windlass-test/busybox:1', entrypoint: [program, '9999'], network_mode: 'none' };
+    const compose = JSON.stringify({ services: { app: { ...app, stop_signal: 'SIGKILL' } } });
+    const commit = fleet.push({ [`stacks/${stack}/compose.yaml`]: compose });
+    await until(
+      async (): Promise<{ revision: string; outcome: string }[]> =>
+        JSON.parse((await fleet.windlass('history', '-o', 'json')).out || '[]'),
+      (runs) => Array.isArray(runs) && runs.some((run) => run.revision === commit && outcome.test(run.outcome)),
+    );
+  }
+  const listTitles = async () => ({
+    ntfy: (await ntfy.list(TOPIC)).map(({ title }) => title),
+    mail: sink.list().map(({ headers }) => headers['subject']?.replace('[Windlass] ', '') ?? ''),
+  });
+  const waitForMessageAbout = (stack: string) =>
+    until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
+
+  fleet.push({});
+  const first = fleet.start('--poll', '1s');
+  await deploy(STACK, 'sleep', /succeeded/);
+  for (let failure = 1; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
+  await waitForMessageAbout(STACK);
+  await first.kill('SIGTERM');
+  const second = fleet.start('--poll', '1s');
+  for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
+  await deploy(STACK, '/bin/sleep', /succeeded/);
+  await until(
+    () => ntfy.list(TOPIC),
+    (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')),
+  );
+
+  // A receiver gets its messages in order, so nothing about the stack can follow the marker's failure.
+  await deploy(MARKER, '/missing', /failed|rolled/);
+  const titles = await waitForMessageAbout(MARKER);
+  expect(await ntfy.list(TOPIC)).toMatchObject([
+    { title: expect.stringContaining(STACK), tags: ['rotating_light'], priority: 4 },
+    { title: expect.stringContaining(STACK), tags: ['white_check_mark'] },
+    { title: expect.stringContaining(MARKER), tags: ['rotating_light'] },
+  ]);
+  expect(titles.mail).toEqual(titles.ntfy);
+
+  await second.kill('SIGTERM');
+  const databases = readdirSync(fleet.state).filter((name) => name.startsWith('windlass.db'));
+  const stored = databases.map((name) => readFileSync(join(fleet.state, name), 'latin1'));
+  const written = [...first.lines, ...second.lines, ...stored].join('\n');
+  expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
+}, 300_000);
+
+describe('ntfy', () => {
+  it('shows non-ASCII text intact, and takes no header from a title', async () => {
+    const { username, password } = ntfy;
+    const settings = { kind: 'ntfy', url: `${ntfy.url}/text`, username, passwordFile: writeTemporary(password) } as const;
+    const url = 'https://windlass.example.org/#/stacks/web';
+    await send({ ...settings, priority: { error: 5 } }, { title: 'Größe 🚀\r\nX-Priority: 1', url });
+    await send(settings, { title: '=?UTF-8?Q?a=0Ab?=', message: '大'.repeat(5_000) });
+    expect(await ntfy.list('text')).toMatchObject([
+      { title: 'Größe 🚀 X-Priority: 1', message: expect.stringContaining(FAILURE.message), priority: 5, click: url },
+      { title: '=?UTF-8?Q?a=0Ab?=', message: expect.stringMatching(/^大{1000,}…\n/), priority: 4 },
+    ]);
+  });
+
+  it('refuses a wrong token', async () => {
+    const tokenFile = writeTemporary(`tk_${'x'.repeat(29)}`);
+    expect(await send({ kind: 'ntfy', url: `${ntfy.url}/denied`, tokenFile })).toMatchObject({ outcome: 'refused' });
+    expect(await ntfy.list('denied')).toEqual([]);
+  });
+});
+
+describe('e-mail', () => {
+  it('shows non-ASCII text intact over STARTTLS, and takes no header or command from the text', async () => {
+    const { certFile, keyFile } = createCertificate();
+    const sink = await openSink('--tlscert', certFile, '--tlskey', keyFile);
+    const settings = { ...MAIL, url: `smtp://127.0.0.1:${sink.port}` };
+    const message = `${FAILURE.message}\r\n.\r\nRCPT TO:<other@example.org>`;
+    const changes = { title: 'Größe 🚀\r\nBcc: other@example.org', message };
+    expect(await send(settings, changes)).toMatchObject({ outcome: 'retry' });
+    expect(await send({ ...settings, caFile: certFile }, changes)).toEqual({ outcome: 'delivered' });
+    expect(sink.list()).toEqual([
+      {
+        headers: expect.objectContaining({
+          subject: '[Windlass] Größe 🚀 Bcc: other@example.org',
+          'x-rcptto': 'ops@example.org',
+          'message-id': `<${FAILURE.id}@example.org>`,
+        }),
+        text: expect.stringContaining(message.replaceAll('\r', '')),
+      },
+    ]);
+  });
+
+  it('reports a wrong password, and skips an optional STARTTLS on request', async () => {
+    const { certFile, keyFile } = createCertificate();
+    const sink = await openSink('--tlscert', certFile, '--tlskey', keyFile, '--no-requiretls');
+    const settings = { ...MAIL, url: `smtp://127.0.0.1:${sink.port}` };
+    const login = { username: 'ops', passwordFile: writeTemporary('a-wrong-password'), caFile: certFile };
+    expect(await send({ ...settings, ...login })).toEqual({ outcome: 'refused', detail: expect.stringContaining('535') });
+    expect(await send({ ...settings, starttls: false })).toEqual({ outcome: 'delivered' });
+    expect(sink.list()).toHaveLength(1);
+  });
+});
