@@ -46,6 +46,7 @@ const CONFINED: Record<string, readonly string[]> = {
   openpgp: ['core/trust'],
   'age-encryption': ['adapters/vault'],
   '@aws-sdk': ['adapters/archive'],
+  nodemailer: ['adapters/notify'],
   ssh2: ['adapters/archive'],
   'node:sqlite': ['adapters/sqlite', 'adapters/vault', 'adapters/archive'],
   'node:child_process': ['adapters/process'],

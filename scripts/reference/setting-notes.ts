@@ -4,7 +4,6 @@ import type { Kind } from '../../src/core/spec/kinds/registry.ts';
 /** By key: its description, or its description and a default that the schema does not declare. */
 export type Notes = Readonly<Record<string, string | readonly [description: string, fallback: string]>>;
 
-const UNSUPPORTED = 'not supported by this version; ignored with a warning';
 const FREE_TEXT = 'free text';
 const HOOKS = 'a map of [phases](#hook-actions) to lists of actions';
 const NODE = 'the target node; for a Swarm stack, a manager';
@@ -42,7 +41,7 @@ const REQUEST: Notes = {
 };
 
 /** The keys whose children get no rows, because their note covers them. */
-export const COLLAPSED_KEYS: readonly string[] = ['notify', 'hooks', 'archives.replicas'];
+export const COLLAPSED_KEYS: readonly string[] = ['hooks', 'archives.replicas'];
 
 export const ACTION_NOTES: Notes = {
   sleep: 'how long to wait',
@@ -156,7 +155,9 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     'api.tls.keyFile': 'its private key, not encrypted',
     'api.webhookSecretFile': 'holds the secret with which the forge signs webhooks',
     'api.publicUrl': "the dashboard's address, for links in notifications and behind a reverse proxy",
-    notify: UNSUPPORTED,
+    notify: 'the [receivers of notifications](../notification-receivers.md)',
+    'notify[].name': 'the name in logs and for `notify test`; default: the kind',
+    'notify[].kind': 'the format and protocol',
   },
   Fleet: { name: 'the name of the fleet', description: FREE_TEXT, ...under('defaults', STACK_SETTINGS) },
   Stack: {

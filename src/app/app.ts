@@ -51,6 +51,7 @@ import { runDoctor } from './system/doctor/doctor.ts';
 import { listLocks, unlockStack } from './system/locks.ts';
 import { requireNoController, runController, runControllerOnce } from './system/run-controller.ts';
 import { isControllerReady } from './system/running-controller.ts';
+import { testReceivers } from './system/test-receivers.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { getTrustStatus } from './trust/status.ts';
@@ -166,6 +167,7 @@ export class App {
       locks: expose(ctx, listLocks),
       unlock: expose(ctx, unlockStack),
       doctor: expose(ctx, runDoctor),
+      testReceivers: expose(ctx, testReceivers),
     };
   }
 }

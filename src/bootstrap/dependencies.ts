@@ -22,6 +22,7 @@ import { hasEnded, OWNER } from './lease-owner.ts';
 import { type OpenNodes, openNodes } from './nodes.ts';
 import type { DependencyOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
+import { createReceiver } from './receivers.ts';
 import { openSecrets } from './secrets.ts';
 import { openConfiguredSource } from './source.ts';
 import { openStatusWriter } from './status.ts';
@@ -89,6 +90,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     pullRequestMirror,
     forge,
     ...openStatusWriter(options, stateDir),
+    ...(options.receivers && { receivers: options.receivers.map((receiver) => createReceiver(receiver, clock)) }),
     redact: (text) => redactor.redact(text),
     hide: (value) => redactor.add(value),
     settings: {

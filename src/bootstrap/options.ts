@@ -3,6 +3,7 @@ import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
+import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
@@ -55,6 +56,7 @@ export interface DependencyOptions {
   readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
+  readonly receivers?: readonly ReceiverSettings[];
 }
 
 export interface NodeOptions {

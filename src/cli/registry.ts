@@ -41,6 +41,7 @@ import { command as completion } from './commands/system/completion.ts';
 import { command as doctor } from './commands/system/doctor.ts';
 import { command as explain } from './commands/system/explain.ts';
 import * as nodes from './commands/system/nodes.ts';
+import * as notify from './commands/system/notify.ts';
 import { accept } from './commands/trust/accept.ts';
 import { init as initTrust } from './commands/trust/init.ts';
 import { policy } from './commands/trust/policy.ts';
@@ -123,6 +124,7 @@ export const COMMANDS: readonly Command[] = [
   unlock,
   nodes.list,
   nodes.accept,
+  notify.test,
   doctor,
   completion,
 ];

@@ -316,8 +316,8 @@ describe('the process', () => {
       code: 3,
       err: expect.stringMatching(/USAGE.*trust\.deploy.*head/),
     });
-    config('notify: [{ url: "https://example.org/hook" }]\n');
-    expect((await node(['get'], { cwd: dir })).err).toMatch(/warning: windlass.yaml.*: notify/);
+    config('vault: { mount: kv }\n');
+    expect((await node(['get'], { cwd: dir })).err).toMatch(/warning: windlass.yaml.*: vault.mount/);
     config('nonsense: 1\n');
     const invalid = await node(['get'], { cwd: dir });
     expect([invalid.code, invalid.err]).toEqual([3, expect.stringMatching(/at {7}windlass.yaml:4:1/)]);

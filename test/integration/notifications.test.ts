@@ -85,7 +85,12 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
 describe('ntfy', () => {
   it('shows non-ASCII text intact, and takes no header from a title', async () => {
     const { username, password } = ntfy;
-    const settings = { kind: 'ntfy', url: `${ntfy.url}/text`, username, passwordFile: writeTemporary(password) } as const;
+    const settings = {
+      kind: 'ntfy',
+      url: `${ntfy.url}/text`,
+      username,
+      passwordFile: writeTemporary(password),
+    } as const;
     const url = 'https://windlass.example.org/#/stacks/web';
     await send({ ...settings, priority: { error: 5 } }, { title: 'Größe 🚀\r\nX-Priority: 1', url });
     await send(settings, { title: '=?UTF-8?Q?a=0Ab?=', message: '大'.repeat(5_000) });
@@ -128,7 +133,10 @@ describe('e-mail', () => {
     const sink = await openSink('--tlscert', certFile, '--tlskey', keyFile, '--no-requiretls');
     const settings = { ...MAIL, url: `smtp://127.0.0.1:${sink.port}` };
     const login = { username: 'ops', passwordFile: writeTemporary('a-wrong-password'), caFile: certFile };
-    expect(await send({ ...settings, ...login })).toEqual({ outcome: 'refused', detail: expect.stringContaining('535') });
+    expect(await send({ ...settings, ...login })).toEqual({
+      outcome: 'refused',
+      detail: expect.stringContaining('535'),
+    });
     expect(await send({ ...settings, starttls: false })).toEqual({ outcome: 'delivered' });
     expect(sink.list()).toHaveLength(1);
   });

@@ -21,7 +21,11 @@ export async function readCaFile(path: string): Promise<string> {
   return pem;
 }
 
-export async function readSmallFile(path: string, maxBytes: number, createFault: (reason: string) => Error): Promise<string> {
+export async function readSmallFile(
+  path: string,
+  maxBytes: number,
+  createFault: (reason: string) => Error,
+): Promise<string> {
   const fail = (error: NodeJS.ErrnoException): never => {
     throw createFault(`cannot be read: ${error.code}`);
   };

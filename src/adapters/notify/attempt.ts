@@ -1,9 +1,9 @@
 // What a sender needs for one attempt to deliver a notification, including the receiver's secret files.
 import type { SecureContext } from 'node:tls';
-import type { Notification } from '../../core/notify/notification.ts';
-import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import { oneLine } from '../../core/escape-text.ts';
+import type { Notification } from '../../core/notify/notification.ts';
 import { truncate } from '../../core/notify/plain-text.ts';
+import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { readCaFile, readSmallFile } from '../forge/credential-files.ts';
 import { createTrust, type Environment } from '../http/outbound.ts';

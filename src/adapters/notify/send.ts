@@ -29,7 +29,12 @@ export async function sendNotification(
   { env, nowMs, signal, timeoutMs = TIMEOUT_MS }: SendOptions,
 ): Promise<SendResult> {
   const deadline = AbortSignal.timeout(timeoutMs);
-  const attempt = new Attempt({ settings, env, nowMs, signal: AbortSignal.any([deadline, ...(signal ? [signal] : [])]) });
+  const attempt = new Attempt({
+    settings,
+    env,
+    nowMs,
+    signal: AbortSignal.any([deadline, ...(signal ? [signal] : [])]),
+  });
   try {
     return await SENDERS[settings.kind](notification, attempt);
   } catch (error) {

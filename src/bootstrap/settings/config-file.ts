@@ -3,6 +3,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { UsageError } from '../../core/usage-error.ts';
+import { checkReceivers, hideReceiverUrls } from './notify.ts';
 import { checkReconcileSchedule } from './schedule.ts';
 
 const MAX_CONFIG_BYTES = 1024 * 1024;
@@ -28,11 +29,15 @@ export async function readConfigFile(path: string | undefined): Promise<Controll
   const text = readFileSync(file, 'utf8');
   const checked = checkText('Controller', basename(file), text);
   if (checked.value !== null) {
-    const diagnostics = checkReconcileSchedule(checked.value, checked.place);
+    const diagnostics = [
+      ...checkReconcileSchedule(checked.value, checked.place),
+      ...checkReceivers(checked.value, checked.place),
+    ];
     if (diagnostics.length > 0) throw new InvalidConfig(diagnostics);
     return checked.value;
   }
   // A diagnostic must not quote the token in a URL.
   const masked = text.replace(/(?<=https?:\/\/)[^\s/]+(?=@)/gi, (login) => login.replace(/\w/g, 'x'));
-  throw new InvalidConfig(checkText('Controller', basename(file), masked).diagnostics);
+  const { raw, diagnostics } = checkText('Controller', basename(file), masked);
+  throw new InvalidConfig(hideReceiverUrls(raw, diagnostics));
 }

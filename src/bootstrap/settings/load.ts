@@ -13,6 +13,7 @@ import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
 import { parseEngine, parseNodes } from './nodes.ts';
+import { parseReceivers } from './notify.ts';
 import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
 import { parseStatus } from './status.ts';
@@ -64,6 +65,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseTrust(config),
     ...parseArchives(config),
     ...parseVault(config),
+    ...parseReceivers(config),
     ...parseOverlay(flags, config),
     envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
     unsupported: listUnsupported(config),
@@ -88,7 +90,6 @@ function listUnsupported(config: Controller | null): readonly string[] {
           .filter((key) => vault?.[key] !== undefined)
           .map((key) => `vault.${key} without vault.kind: openbao`)),
     ...(vault?.kind === 'sops' ? ['vault.kind: sops (ref+sops works with each kind)'] : []),
-    ...(['notify'] as const).filter((key) => config[key] !== undefined),
   ];
 }
 

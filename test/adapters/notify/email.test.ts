@@ -7,7 +7,13 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createCertificate, send, writeTemporary } from './fixture.ts';
 
 const MAIL = { kind: 'email', from: 'windlass@example.org', to: ['a@example.org', 'b@example.org'] } as const;
-const REPLIES = { EHLO: '250-sink\r\n250 AUTH PLAIN', STARTTLS: '502 no', AUTH: '235 ok', DATA: '354 go', '': '250 ok' };
+const REPLIES = {
+  EHLO: '250-sink\r\n250 AUTH PLAIN',
+  STARTTLS: '502 no',
+  AUTH: '235 ok',
+  DATA: '354 go',
+  '': '250 ok',
+};
 
 /** `replies` maps the start of a command to its reply. An empty reply is never sent. */
 async function listen(replies: Record<string, string> = {}, tls?: { key: Buffer; cert: Buffer }) {

@@ -62,12 +62,27 @@ describe('responses', () => {
     [{ text: 'x'.repeat(1 << 20) }, { outcome: 'delivered' }],
     [{ status: 500, text: 'x'.repeat(1 << 20) }, { outcome: 'retry' }],
     [{ status: 408 }, { outcome: 'retry' }],
-    [{ status: 429, headers: { 'Retry-After': '30' } }, { outcome: 'retry', afterMs: 30_000 }],
-    [{ status: 503, headers: { 'Retry-After': 'Sun, 01 Mar 2026 12:02:00 GMT' } }, { outcome: 'retry', afterMs: 120_000 }],
-    [{ status: 429, json: { retry_after: 1.25 } }, { outcome: 'retry', afterMs: 1_250 }],
+    [
+      { status: 429, headers: { 'Retry-After': '30' } },
+      { outcome: 'retry', afterMs: 30_000 },
+    ],
+    [
+      { status: 503, headers: { 'Retry-After': 'Sun, 01 Mar 2026 12:02:00 GMT' } },
+      { outcome: 'retry', afterMs: 120_000 },
+    ],
+    [
+      { status: 429, json: { retry_after: 1.25 } },
+      { outcome: 'retry', afterMs: 1_250 },
+    ],
     [{ status: 404, text: '404 page not found\n' }, { outcome: 'retry' }],
-    [{ status: 404, text: 'no_service' }, { outcome: 'refused', detail: 'HTTP 404: no_service' }],
-    [{ status: 403, json: { error: 'forbidden' } }, { outcome: 'refused', detail: 'HTTP 403: forbidden' }],
+    [
+      { status: 404, text: 'no_service' },
+      { outcome: 'refused', detail: 'HTTP 404: no_service' },
+    ],
+    [
+      { status: 403, json: { error: 'forbidden' } },
+      { outcome: 'refused', detail: 'HTTP 403: forbidden' },
+    ],
     [{ status: 400, text: 'null' }, { outcome: 'refused' }],
   ])('classifies response %#', async (reply, result) => {
     expect(await send({ kind: 'slack', url: (await listen(reply)).url })).toMatchObject(result);

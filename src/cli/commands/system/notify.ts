@@ -13,7 +13,9 @@ export const test: Command = {
   async run({ io, json, args, openApp, call }) {
     const results = await (await openApp('state')).system.testReceivers({ name: args[0] }, call);
     if (json) io.json(results);
-    else for (const { name, kind, error } of results) io.print(`${name} (${kind}): ${error ? `failed: ${error}` : 'delivered'}`);
+    else
+      for (const { name, kind, error } of results)
+        io.print(`${name} (${kind}): ${error ? `failed: ${error}` : 'delivered'}`);
     return results.every(({ ok }) => ok) ? EXIT.done : EXIT.failed;
   },
 };

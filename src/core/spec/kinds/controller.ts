@@ -2,6 +2,7 @@
 import { type Static, Type } from 'typebox';
 import { FORGE_KINDS } from '../../forge/address.ts';
 import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
+import { Receiver } from './receiver.ts';
 import { HostPath } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
@@ -341,20 +342,6 @@ const Api = Type.Object(
   { ...strict, description: 'the HTTP interface' },
 );
 
-const Notify = Type.Object(
-  {
-    name: Type.Optional(Name),
-    kind: Type.Optional(oneOf(['webhook'], { description: '`webhook`', default: 'webhook' })),
-    url: Url,
-    secretFile: Type.Optional(Path),
-    levels: Type.Optional(
-      Type.Array(oneOf(['info', 'warning', 'error'], { description: 'info, warning or error' }), { minItems: 1 }),
-    ),
-    stacks: Type.Optional(Type.Array(Type.String({ minLength: 1 }), { description: 'names or globs of stacks' })),
-  },
-  { ...strict, description: 'a receiver of notifications' },
-);
-
 export const Controller = Type.Object(
   {
     ...documentHeader('Controller'),
@@ -371,7 +358,7 @@ export const Controller = Type.Object(
     secrets: Type.Optional(Secrets),
     archives: Type.Optional(Archives),
     api: Type.Optional(Api),
-    notify: Type.Optional(Type.Array(Notify)),
+    notify: Type.Optional(Type.Array(Receiver, { description: 'the receivers of notifications' })),
   },
   { ...strict, title: 'Windlass Controller', description: 'The configuration of a controller (windlass.yaml).' },
 );
