@@ -18,6 +18,7 @@ COPY --from=docker-cli /usr/local/libexec/docker/cli-plugins /usr/local/libexec/
 COPY node_modules /opt/windlass/node_modules
 COPY package.json LICENSE /opt/windlass/
 COPY apps /opt/windlass/apps
+COPY schemas /opt/windlass/schemas
 COPY dist /opt/windlass/dist
 RUN ln -s /opt/windlass/dist/main.js /usr/local/bin/windlass && windlass catalog list && docker compose version
 WORKDIR /etc/windlass

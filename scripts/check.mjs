@@ -7,6 +7,7 @@ const checks = [
   { name: 'dashboard types', command: ['tsc', '--project', 'dashboard/tsconfig.json'] },
   { name: 'lint and format', command: ['biome', 'check', '--colors=off'] },
   { name: 'schemas', command: ['node', 'scripts/schemas.ts', '--check'], needs: ['scripts', 'schemas.ts'] },
+  { name: 'openapi', command: ['node', 'scripts/openapi.ts', '--check'], needs: ['scripts', 'openapi.ts'] },
 ].filter((check) => check.needs === undefined || isPresent(...check.needs));
 
 await main(async () => {

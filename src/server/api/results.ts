@@ -54,7 +54,8 @@ export interface ApiResults {
   listRequests: readonly RequestView[];
   getRequest: RequestView;
   listEvents: readonly StackEvent[];
-  streamEvents: never;
+  /** It has only a stream. */
+  streamEvents?: never;
   reconcileFleet: ReconcileNowResult;
   reconcileStack: ReconcileNowResult;
   suspendStack: Suspension;
@@ -76,4 +77,10 @@ export interface StreamMessages {
   /** The containers have stopped logging. */
   end: Readonly<Record<string, never>>;
   error: ApiError;
+}
+
+/** The root of the generated schemas. */
+export interface ApiTypes {
+  readonly results: ApiResults;
+  readonly messages: StreamMessages;
 }

@@ -1,7 +1,11 @@
 // The routes that read the session, the nodes, the archives and the requests.
+import { readFile } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
 import { text } from './parameters.ts';
-import { defineRoute, type Route } from './route.ts';
+import { defineRoute, JsonText, type Route } from './route.ts';
+
+/** `npm run openapi` generates it. The path is the same from src/ and dist/. */
+export const OPENAPI_FILE = new URL('../../../schemas/api/openapi.json', import.meta.url);
 
 const store = text('Read this replica instead of the main store.');
 
@@ -17,6 +21,13 @@ export const FLEET_ROUTES: readonly Route[] = [
       version: app.serving.version,
       nowMs: app.system.nowMs(),
     }),
+  }),
+  defineRoute({
+    id: 'getOpenApi',
+    method: 'GET',
+    path: '/openapi.json',
+    summary: 'Show the OpenAPI document',
+    handle: async () => new JsonText(await readFile(OPENAPI_FILE, 'utf8')),
   }),
   defineRoute({
     id: 'listNodes',
