@@ -61,7 +61,8 @@ function observeFleetFiles({ scope, findings }: Observation): void {
   const { snapshot, commit: revision } = scope.revision;
   if (!snapshot) return;
   const message = snapshot.fleet.diagnostics
-    .filter(({ severity }) => severity === 'error')
+    // A file whose stack has an uncertain name is also reported for that stack.
+    .filter(({ severity, code }) => severity === 'error' && code !== 'NAME_UNKNOWN')
     .map(({ place, summary }) => (place ? `${place.file}: ${summary}` : summary))
     .join('\n');
   const content = { topic: 'source', revision, message };

@@ -9,14 +9,16 @@ import {
   type StackFacts,
 } from '../../core/notify/stack-findings.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
+import type { Condition } from '../../core/status/condition.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
 import { isInInventory } from '../../operations/lifecycle/inventory.ts';
+import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 
 export function observeStacks({ scope, problems, findings }: Observation): void {
   const { deps } = scope;
   for (const [stack, conditions] of deps.store.allConditions()) {
-    if (isPseudoStack(stack)) continue;
+    if (isPseudoStack(stack) || mayBeFleetError(scope, stack, conditions)) continue;
     const facts: StackFacts = { stack, conditions, readActivity: () => readActivity(deps, stack) };
     for (const [kind, find] of [
       ['stack', findStackFinding],
@@ -27,6 +29,14 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
       if (finding) findings.set(key, finding);
     }
   }
+}
+
+/** An invalid fleet.yaml makes every stack invalid, and is reported once. A condition of an older commit may be its result. */
+function mayBeFleetError({ revision }: ControllerScope, stack: string, conditions: readonly Condition[]): boolean {
+  const ready = findCondition(conditions, 'Ready');
+  if (ready?.reason !== 'InvalidSpec') return false;
+  const diagnostics = revision.snapshot?.fleet.broken.get(stack) ?? [];
+  return ready.revision !== revision.commit || diagnostics.some(({ code }) => code === 'FLEET_INVALID');
 }
 
 function readActivity({ store, state }: Dependencies, stack: string): ReturnType<StackFacts['readActivity']> {
@@ -58,7 +68,7 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
   }
 }
 
-export const isRemoved = (deps: Dependencies, stack: string): boolean =>
+const isRemoved = (deps: Dependencies, stack: string): boolean =>
   deps.store.conditions(stack).length === 0 && !isInInventory(deps, stack);
 
 /** Call this last: it overrides the other findings about a stack that no longer exists. */

@@ -56,7 +56,7 @@ describe('deploys', () => {
   });
 
   it('reports a failure and its rollback in one message', async () => {
-    await deploy(declare('shop', 'rollback: auto'));
+    await deploy(declare('shop', 'onFailure: rollback'));
     fleet.sim.world.failNext('up', new Fault('SERVICE_CRASHED', 'web exited'), 1);
     fleet.push({ [SHOP]: compose('busybox:1') });
     await fleet.until({ shop: 'False RolledBack' });
@@ -71,6 +71,26 @@ describe('deploys', () => {
     fleet.push({ 'stacks/a/compose.yaml': null, 'stacks/a/stack.yaml': null });
     await fleet.wait(8_000);
     expect(all.take()).toEqual(['firing InvalidSpec a', 'resolved Removed a']);
+  });
+
+  it('reports an invalid fleet.yaml once, not for each stack', async () => {
+    await deploy({ ...declare('a', ''), ...declare('b', '') });
+    fleet.push({ 'fleet.yaml': 'kind: [' });
+    await fleet.wait(4_000);
+    await fleet.restart();
+    fleet.push({ 'fleet.yaml': null });
+    await fleet.wait(4_000);
+    expect(all.take()).toEqual(['firing InvalidSpec', 'resolved Recovered']);
+  });
+
+  it('still reports a problem whose events the log has dropped', async () => {
+    await deploy();
+    await fleet.stop();
+    fleet.push({ [SHOP]: BROKEN });
+    fleet.sim.deps.store.events = () => [];
+    await fleet.start();
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['firing InvalidSpec shop']);
   });
 
   it('reports a guarded prune once for all its stacks', async () => {
@@ -118,6 +138,29 @@ describe('running stacks', () => {
   const removeContainers = () => {
     for (const id of [...fleet.sim.world.engine.containers.keys()]) fleet.sim.world.remove(id);
   };
+
+  it('reports a stack that stays unhealthy', async () => {
+    await deploy({ [SHOP]: `${compose()}    healthcheck:\n      test: [CMD, "true"]\n      interval: 1s\n` });
+    const setHealth = (health: 'healthy' | 'unhealthy') => fleet.sim.world.setHealth('shop-web-1', health);
+    setHealth('unhealthy');
+    await fleet.wait(15_000);
+    expect(all.delivered.at(-1)).toMatchObject({ topic: 'health', level: 'error' });
+    setHealth('healthy');
+    await fleet.wait(15_000);
+    expect(all.take()).toEqual(['firing Unhealthy shop', 'resolved Recovered shop']);
+  });
+
+  it('reports drift that is not healed because of `drift: warn`', async () => {
+    await deploy(declare('shop', 'drift: warn'));
+    fleet.sim.world.update('shop-web-1', { memoryBytes: 1e9 });
+    await fleet.wait(35_000);
+    fleet.push(declare('shop', 'drift: heal'));
+    await fleet.wait(8_000);
+    expect(all.take().filter((message) => !message.startsWith('notice'))).toEqual([
+      'firing DriftDetected shop',
+      'resolved DriftEnded shop',
+    ]);
+  });
 
   it('is silent about a heal, and reports drift that keeps coming back', async () => {
     await deploy();
