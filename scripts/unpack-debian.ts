@@ -46,6 +46,14 @@ function selectNewerSuite(): void {
   aptOptions.push(`Dir::Etc::sourcelist=${work}/sources.list`, 'Dir::Etc::sourceparts=-');
 }
 
+function updateLists(): void {
+  try {
+    runApt('update');
+  } catch {
+    // One broken third-party source fails the update. The download reports whether anything is really missing.
+  }
+}
+
 function unpackDownloads(): void {
   for (const file of readdirSync(downloads).filter((entry) => entry.endsWith('.deb')))
     execFileSync('dpkg-deb', ['--extract', join(downloads, file), root]);
@@ -53,7 +61,7 @@ function unpackDownloads(): void {
 
 function unpackProgram(): void {
   if (codename === 'bookworm') selectNewerSuite();
-  runApt('update');
+  updateLists();
   runApt('download', name);
   unpackDownloads();
   symlinkSync(join(root, 'usr/bin', name), program);
@@ -61,7 +69,7 @@ function unpackProgram(): void {
 
 /** apt also downloads whatever the machine lacks of the sink's dependencies, which may include Python itself. */
 function unpackSmtpSink(): void {
-  runApt('update');
+  updateLists();
   runApt('install', '--yes', '--download-only', '--reinstall', '--no-install-recommends', 'python3-aiosmtpd');
   unpackDownloads();
   const python = spawnSync(join(root, 'usr/bin/python3'), ['-V']).error

@@ -114,13 +114,13 @@ function* findEmailProblems({ url, from, to, starttls, passwordFile, caFile }: E
     };
 }
 
-/** Schema errors quote the value that they found, which under `notify` may be a secret URL with a typo. */
+/** Schema errors quote the key or value that they found, which under `notify` may be a secret URL with a typo. */
 export function hideReceiverUrls(document: unknown, diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
-  const listValues = (value: unknown): unknown[] =>
-    typeof value === 'object' && value !== null ? [value, ...Object.values(value).flatMap(listValues)] : [value];
-  const quotes = listValues((document as { notify?: unknown } | null)?.notify)
-    .map(formatShortValue)
-    .filter((quote) => quote.includes('/'));
+  const listQuotes = (value: unknown): string[] => [
+    formatShortValue(value),
+    ...Object.entries(typeof value === 'object' ? (value ?? {}) : {}).flatMap(([key, item]) => [key, ...listQuotes(item)]),
+  ];
+  const quotes = listQuotes((document as { notify?: unknown } | null)?.notify).filter((quote) => quote.includes('/'));
   const hide = (text: string): string => quotes.reduce((rest, quote) => rest.replaceAll(quote, '[redacted]'), text);
   return diagnostics.map((diagnostic) => ({
     ...diagnostic,
