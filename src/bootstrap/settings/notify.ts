@@ -118,7 +118,10 @@ function* findEmailProblems({ url, from, to, starttls, passwordFile, caFile }: E
 export function hideReceiverUrls(document: unknown, diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const listQuotes = (value: unknown): string[] => [
     formatShortValue(value),
-    ...Object.entries(typeof value === 'object' ? (value ?? {}) : {}).flatMap(([key, item]) => [key, ...listQuotes(item)]),
+    ...Object.entries(typeof value === 'object' ? (value ?? {}) : {}).flatMap(([key, item]) => [
+      key,
+      ...listQuotes(item),
+    ]),
   ];
   const quotes = listQuotes((document as { notify?: unknown } | null)?.notify).filter((quote) => quote.includes('/'));
   const hide = (text: string): string => quotes.reduce((rest, quote) => rest.replaceAll(quote, '[redacted]'), text);
