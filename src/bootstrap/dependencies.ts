@@ -108,6 +108,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       },
       bundled: readBundledApps(),
       hostRoots: options.archives?.hostRoots ?? [],
+      ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       owner: OWNER,
       hasEnded,
     },

@@ -57,6 +57,7 @@ export interface DependencyOptions {
   readonly trust?: TrustOptions;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
+  readonly publicUrl?: string;
 }
 
 export interface NodeOptions {

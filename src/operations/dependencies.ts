@@ -40,6 +40,8 @@ export interface Settings {
   readonly bundled: Readonly<Record<string, string>>;
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
+  /** The address of the dashboard, for the links in notifications. */
+  readonly publicUrl?: string;
   /** Identifies this host and process as the owner of a lease. Lock errors show it. */
   readonly owner: string;
   /** Whether the process that owns a lease is known to have exited. This is always false for another host. */
