@@ -66,7 +66,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseArchives(config),
     ...parseVault(config),
     ...parseReceivers(config),
-    ...(config.api?.publicUrl !== undefined && { publicUrl: config.api.publicUrl }),
+    ...(config?.api?.publicUrl !== undefined && { publicUrl: config.api.publicUrl }),
     ...parseOverlay(flags, config),
     envFileDirectories: (config?.envFileDirectories ?? []).map((directory) => resolve(directory)),
     unsupported: listUnsupported(config),

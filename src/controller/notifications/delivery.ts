@@ -118,6 +118,7 @@ export class Delivery {
       this.#outbox.recordDelivery(entry);
       this.#failures = 0;
       this.#burst = [...this.#burst, ...Array(topic === 'summary' ? MAX_BURST : 1).fill(nowMs)].slice(-MAX_BURST);
+      if (result.warning) this.#warn(`delivered "${title}" in part: ${deps.redact(result.warning)}`);
       if (failure) reporter.log(`notify ${this.#receiver.name}: delivering again`);
       return;
     }
