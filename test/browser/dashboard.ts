@@ -1,6 +1,6 @@
 // What the dashboard's test suites share: one build, one controller and one browser.
 // With WINDLASS_SAMPLE=FOLDER, they use the sample that scripts/sample-fleet.ts started, with this checkout's build.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
@@ -91,8 +91,10 @@ async function serveOwnBuild(page: Page, url: string): Promise<void> {
     ({ pathname }) => !pathname.startsWith('/api/'),
     (route) => {
       const { pathname } = new URL(route.request().url());
-      const path = join(BUILD_FOLDER, pathname === '/' ? 'index.html' : pathname);
-      return route.fulfill({ path, headers: { 'content-security-policy': policy } });
+      if (pathname !== '/') return route.fulfill({ path: join(BUILD_FOLDER, pathname) });
+      const nonce = /'nonce-([^']+)'/.exec(policy)?.[1] ?? '';
+      const body = readFileSync(join(BUILD_FOLDER, 'index.html'), 'utf8').replaceAll('__CSP_NONCE__', nonce);
+      return route.fulfill({ body, contentType: 'text/html', headers: { 'content-security-policy': policy } });
     },
   );
 }

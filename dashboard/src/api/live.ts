@@ -3,6 +3,7 @@ import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { StackEvent } from '../../../src/core/status/event.ts';
 import { createStore } from '../store.ts';
 import { readStream } from './client.ts';
+import { getNowMs } from './clock.ts';
 import { loadStacks, queryClient, STACKS_KEY } from './queries.ts';
 
 /** Three missed heartbeats. A connection that a proxy or a sleeping laptop dropped reports no error. */
@@ -34,7 +35,7 @@ export async function keepConnected(stop: AbortSignal): Promise<void> {
   let failures = 0;
   while (!stop.aborted) {
     const reason = await followStream(stop, () => {
-      lastSeenMs = Date.now();
+      lastSeenMs = getNowMs();
       failures = 0;
     });
     if (stop.aborted) return;
@@ -43,7 +44,7 @@ export async function keepConnected(stop: AbortSignal): Promise<void> {
     if (queryClient.getQueryData(STACKS_KEY) === undefined)
       await fetchStacks().then(
         () => {
-          lastSeenMs = Date.now();
+          lastSeenMs = getNowMs();
         },
         () => {},
       );

@@ -1,7 +1,9 @@
 // The hooks through which pages read data and run actions.
 import { QueryClient, type UseQueryResult, useMutation, useQuery } from '@tanstack/react-query';
 import type { StackSummary } from '../../../src/app/stacks/status.ts';
+import type { Session } from '../../../src/server/api/results.ts';
 import { ApiError, getJson, type Params, postJson } from './client.ts';
+import { setControllerTime } from './clock.ts';
 import { credentials } from './token.ts';
 
 const isTransient = (error: Error): boolean => error instanceof ApiError && [0, 429].includes(error.status);
@@ -51,16 +53,14 @@ export function useStacks(): UseQueryResult<readonly StackSummary[]> {
 
 export const loadStacks = (): Promise<readonly StackSummary[]> => getJson('stacks');
 
-export interface Session {
-  readonly name: string;
-  readonly role: string;
-  readonly version: string;
-}
-
 export function useSession(): UseQueryResult<Session> {
   return useQuery({
     queryKey: ['session'],
-    queryFn: () => getJson<Session>('session'),
+    async queryFn() {
+      const session = await getJson<Session>('session');
+      setControllerTime(session.nowMs);
+      return session;
+    },
     staleTime: Number.POSITIVE_INFINITY,
   });
 }

@@ -1,14 +1,11 @@
 // Shows a time as `3m ago` or `in 5h12m`, in the units of the CLI.
 import { formatAge } from '../../../src/core/status/format-condition.ts';
-import { createStore } from '../store.ts';
+import { clock } from '../api/clock.ts';
 
-const clock = createStore(Date.now());
-setInterval(() => clock.set(Date.now()), 1_000);
-
-/** The current time, updated every second. */
+/** The controller's time, updated every second. */
 export const useNow = clock.useValue;
 
-/** The clocks of browser and controller differ slightly, which must not put a new event in the future. */
+/** The clock lags slightly, which must not put a new event in the future. */
 const JUST_NOW_MS = 5_000;
 
 export function RelativeTime({ ms }: { readonly ms: number }) {
