@@ -93,6 +93,22 @@ describe('deploys', () => {
     expect(all.take()).toEqual(['firing InvalidSpec shop']);
   });
 
+  it('reports a removal that keeps failing once, and its end', async () => {
+    await deploy({ ...declare('a', ''), ...declare('b', ''), ...declare('c', ''), ...declare('d', '') });
+    fleet.sim.deps.engine.down = () => Promise.reject(new Fault('ENGINE_REFUSED', 'busy'));
+    await fleet.stop();
+    await fleet.start();
+    fleet.push({ 'stacks/a/compose.yaml': null, 'stacks/a/stack.yaml': null });
+    await fleet.wait(4_000);
+    await fleet.stop();
+    await fleet.start();
+    await fleet.wait(4_000);
+    // Reopening the state also replaces the failing engine.
+    await fleet.restart();
+    await fleet.wait(5_000);
+    expect(all.take()).toEqual(['firing UninstallFailed a', 'resolved Removed a']);
+  });
+
   it('reports a guarded prune once for all its stacks', async () => {
     const files = { ...declare('a', ''), ...declare('b', '') };
     await deploy({ ...files, [SHOP]: compose() });
@@ -194,6 +210,46 @@ describe('outages', () => {
     await fleet.wait(45_000);
     const pair = ['firing EngineUnreachable attic', 'resolved EngineRecovered attic'];
     expect([all.take(), attic.take(), local.take()]).toEqual([pair, pair, []]);
+  });
+
+  it('reports a Swarm without quorum once', async () => {
+    await deploy({ ...declare('a', 'runtime: swarm'), ...declare('b', 'runtime: swarm'), [SHOP]: compose() });
+    await fleet.until({ a: READY, b: READY });
+    await fleet.wait(2_000);
+    all.take();
+    fleet.sim.world.swarm.condition = 'no-quorum';
+    await fleet.wait(45_000);
+    expect(all.delivered.at(-1)?.title).toContain('Swarm');
+    fleet.sim.world.swarm.condition = 'manager';
+    await fleet.wait(25_000);
+    expect(all.take()).toEqual(['firing EngineUnreachable local', 'resolved EngineRecovered local']);
+  });
+
+  it('reports an unavailable vault once', async () => {
+    await deploy({ ...declare('a', ''), ...declare('b', '') });
+    fleet.sim.deps.engine.up = () => Promise.reject(new Fault('VAULT_UNREACHABLE', 'sealed'));
+    await fleet.stop();
+    await fleet.start();
+    fleet.push({ ...declare('a', '', compose('busybox:1')), ...declare('b', '', compose('busybox:1')) });
+    await fleet.wait(45_000);
+    // Reopening the state also replaces the failing engine.
+    await fleet.restart();
+    await fleet.until({ a: READY, b: READY });
+    await fleet.wait(12_000);
+    expect(all.take().filter((message) => !message.startsWith('notice'))).toEqual([
+      'firing VaultUnavailable',
+      'resolved Recovered',
+    ]);
+  });
+
+  it('reports a refused commit at once', async () => {
+    await deploy();
+    const parent = await fleet.sim.source.fetch();
+    fleet.sim.source.push({ [SHOP]: compose('busybox:1') }, []);
+    await fleet.wait(4_000);
+    fleet.sim.source.push({ [SHOP]: compose() }, [parent]);
+    await fleet.wait(4_000);
+    expect(all.take()).toEqual(['firing HistoryRewritten', 'resolved SourceRecovered']);
   });
 
   it('reports an unreachable source after its delay', async () => {
