@@ -1,8 +1,10 @@
 // Reads the stored output of a hook phase.
 
 import { Fault } from '../../core/fault.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { readHookLogs } from '../../operations/hooks/run-history.ts';
+import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
 import type { StoredActionLog } from '../../ports/hooks.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import type { PhaseInput } from './sequences.ts';
@@ -19,6 +21,8 @@ export async function getHookLogs(
 ): Promise<readonly StoredActionLog[]> {
   const logs = readHookLogs(ctx, stack, phase);
   if (logs.length === 0) await requireStack(ctx, stack);
+  // Logs are redacted when they are stored, but the process that stored this one may not have known every secret.
+  else if (ctx.nodeNames.includes(getNodeName(stack))) await hideDeployedSecrets(ctx.forStack(stack), stack);
   if (action === undefined) return logs;
   const selected = logs.filter((entry) => entry.id === action);
   if (selected.length === 0)

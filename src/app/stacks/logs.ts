@@ -14,6 +14,8 @@ export interface LogsInput extends StackInput {
   /** The number of past lines per container. */
   readonly tail: number;
   readonly follow: boolean;
+  /** Fails instead of warning if a secret cannot be read for redaction. Set it for a reader without access to the host. */
+  readonly requiresRedaction?: boolean;
 }
 
 export interface ContainerLogLine {
@@ -23,11 +25,17 @@ export interface ContainerLogLine {
 
 export async function streamLogs(
   ctx: OperationContext,
-  { stack, service, tail, follow }: LogsInput,
+  { stack, service, tail, follow, requiresRedaction }: LogsInput,
   { stop, onItem, note }: StreamCall<ContainerLogLine>,
 ): Promise<void> {
   const node = ctx.forStack(stack);
-  await hideDeployedSecrets(node, stack);
+  const failure = await hideDeployedSecrets(node, stack, { includesLiterals: true });
+  if (failure) {
+    const problem = `cannot redact all secrets from the logs of stack ${stack}: ${failure.message}`;
+    const cure = `fix this, or run \`windlass logs ${stack}\` on the controller's host, without --server`;
+    if (requiresRedaction) throw new Fault(failure.code, problem, { data: { cure }, cause: failure });
+    note(`warning: ${problem}`);
+  }
   const onLine = (container: string, line: string): void => onItem({ container, line });
   const request = { stack, service, tail, follow, signal: stop, onLine, note };
   if (await getStackControl(node, stack).readLogs(node, request)) return;

@@ -9,6 +9,7 @@ import type { HookResult } from '../../hooks/result.ts';
 import { resumeHooks, type StopDecision } from '../../hooks/run.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
+import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
@@ -70,6 +71,7 @@ export async function resumeInterruptedHooks(
       try {
         const { snapshot, stack } = await loadStackAtRevision(ctx, state.revision, state.run.stack);
         const resolved = await ctx.forStack(stack).resolver.resolve(stack, snapshot, options.signal);
+        await hideDeployedSecrets(ctx.forStack(stack), stack.name);
         const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
         declared.set(runKey(state.run), stack);

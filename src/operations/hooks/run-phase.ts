@@ -7,6 +7,7 @@ import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
 import { bindToCurrentLeases } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
+import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../resolve/paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
@@ -34,6 +35,8 @@ export async function runPhase(
   const { stack, snapshot, resolved } = subject;
   const { actions, secrets } = renderPhaseActions(stack, snapshot, identity.phase);
   if (actions.length === 0) return null;
+  // An action may print the environment of a container that an earlier process deployed.
+  await hideDeployedSecrets(ctx.forStack(stack), stack.name);
   const stopIfSuspended = (): void => {
     if (options.isSuspended?.()) handle.supersede(SUSPENDED_MESSAGE);
   };

@@ -12,7 +12,7 @@ import { readHostFingerprint } from './host-watch.ts';
 import { stageInputs } from './inputs/stage-inputs.ts';
 import { getProjectDir } from './paths.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
-import { fingerprintSecrets } from './secrets.ts';
+import { fingerprintSecrets, hideSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
 const RESOLVE_VERSION = 9;
@@ -84,6 +84,8 @@ export class ResolveCache {
       await stageInputs(resolution, renderDeclaration(request.stack, request.snapshot));
       if (resolution.diagnostics.length > 0) return null;
     }
+    // Likewise for the references: a fingerprint does not read the value, which the containers may print at any time.
+    if (request.secretUse !== 'closed') await hideSecrets(this.#deps, request.snapshot.listing, stored.secrets);
     this.#results.set(name, stored);
     return stored;
   }

@@ -1,35 +1,62 @@
-// Registers a deployed stack's secrets for redaction, for commands that print its output without planning it.
+// Registers a deployed stack's secrets for redaction, for work that shows or stores its output without planning it.
 import { Fault } from '../../core/fault.ts';
+import type { Desired } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { findInInventory } from '../lifecycle/inventory.ts';
+import { renderDeclaration } from './declaration.ts';
 import { InvalidStack } from './invalid-stack.ts';
+import { hideSecrets } from './secrets.ts';
 
-export async function hideDeployedSecrets(ctx: OperationContext, name: string): Promise<void> {
-  const { store } = ctx.deps;
-  const desired = findInInventory(ctx.deps, name)?.desired;
-  if (desired?.swarm) {
-    // Swarm keeps the logs of the tasks of a failed deploy too.
-    for (const revision of new Set([desired.revision, store.attempt(name)?.revision ?? desired.revision]))
-      if (!(await resolveRevision(ctx, name, revision, false))) await resolveRevision(ctx, name, revision, true);
-  } else if (desired && (desired.hasPrivateEnv || desired.decrypted || desired.overlay))
-    await resolveRevision(ctx, name, desired.revision, true);
+export interface HideOptions {
+  /** Also hides the passwords that are written in git, which may cost a call of Compose. */
+  readonly includesLiterals?: boolean;
 }
 
-/** Returns false if it fails. */
-async function resolveRevision(
-  { reader, resolver }: OperationContext,
+/**
+ * Hides every value that can be read, because logs are needed most when a stack is broken. Returns the reason why the
+ * containers may hold a secret that is not hidden, or null.
+ */
+export async function hideDeployedSecrets(
+  ctx: OperationContext,
   name: string,
+  options: HideOptions = {},
+): Promise<Fault | null> {
+  const desired = findInInventory(ctx.deps, name)?.desired;
+  if (!desired) return null;
+  // Resolving the deployed revision replaces this record.
+  const attempted = ctx.deps.store.resolved(name) ?? desired;
+  const failure = await hideRevision(ctx, name, desired, desired.revision, options);
+  // A failed deploy leaves containers of its own revision, and Swarm keeps the logs of its tasks.
+  const attempt = ctx.deps.store.attempt(name);
+  if (!attempt || attempt.revision === desired.revision) return failure;
+  const attemptFailure = await hideRevision(ctx, name, attempted, attempt.revision, options);
+  return failure ?? (attempt.touched ? attemptFailure : null);
+}
+
+async function hideRevision(
+  { deps, reader, resolver }: OperationContext,
+  name: string,
+  desired: Desired,
   revision: string,
-  closed: boolean,
-): Promise<boolean> {
+  { includesLiterals }: HideOptions,
+): Promise<Fault | null> {
+  const hasSecretFiles = Boolean(desired.hasPrivateEnv || desired.decrypted || desired.overlay);
+  let failure: Fault | null = null;
+  let areRefsPending = (deps.state.stack.resolveMetadata.get(name)?.secrets.length ?? 0) > 0;
   try {
     const snapshot = await reader.read(revision);
     const stack = snapshot.fleet.stacks.get(name);
-    if (stack) await (await resolver.resolve(stack, snapshot, undefined, { closed })).modelText();
-    return true;
+    if (!stack) throw new Fault('COMPOSE_INVALID', `stack ${name} is invalid in commit ${revision.slice(0, 12)}`);
+    failure = await hideSecrets(deps, snapshot.listing, renderDeclaration(stack, snapshot).secrets);
+    areRefsPending = false;
+    // The content of a Swarm secret is read only together with the secret references.
+    const closed = !desired.swarm || failure !== null;
+    if (includesLiterals || hasSecretFiles || desired.swarm)
+      await (await resolver.resolve(stack, snapshot, undefined, { closed })).modelText();
   } catch (error) {
-    // Logs are needed most when a stack is broken. The values that could be read are hidden by now.
     if (!(error instanceof InvalidStack || error instanceof Fault)) throw error;
-    return false;
+    if (areRefsPending || hasSecretFiles || desired.swarm)
+      failure ??= error instanceof Fault ? error : new Fault('COMPOSE_INVALID', error.message);
   }
+  return failure;
 }

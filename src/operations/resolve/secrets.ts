@@ -45,6 +45,29 @@ export async function openSecrets(
   return { values, unminted };
 }
 
+/**
+ * Reads each secret, which registers it for redaction. One that cannot be read does not keep the others from being hidden.
+ * Returns the first failure, or null.
+ */
+export async function hideSecrets(
+  deps: SecretBackends,
+  listing: Listing,
+  secrets: readonly SecretRef[],
+): Promise<Fault | null> {
+  let failure: Fault | null = null;
+  for (const secret of secrets) {
+    // Each attempt may take a whole timeout.
+    if (secret.scheme === 'vault' && failure?.code === 'VAULT_UNREACHABLE') continue;
+    try {
+      await openSecrets(deps, listing, [secret], { mint: false });
+    } catch (error) {
+      if (!(error instanceof Fault)) throw error;
+      if (failure === null || error.code === 'VAULT_UNREACHABLE') failure = error;
+    }
+  }
+  return failure;
+}
+
 /** Throws like `openSecrets`, but reads a value only if its provider cannot fingerprint it. */
 export async function fingerprintSecrets(
   deps: SecretBackends,

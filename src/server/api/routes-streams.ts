@@ -37,7 +37,7 @@ async function collectLogs({ app, stack, query, call }: LogsRequest): Promise<re
     else lines.push(item);
   };
   const stop = AbortSignal.any([call.stop, tooLarge.signal, timeout]);
-  await app.stacks.logs({ stack, ...query, follow: false }, { ...call, stop, onItem });
+  await app.stacks.logs({ stack, ...query, follow: false, requiresRedaction: true }, { ...call, stop, onItem });
   // An aborted read ends without an error, and a part of the log must not look like all of it.
   if (tooLarge.signal.aborted)
     throw new Fault('USAGE', `the log of ${stack} is larger than 8 MiB; lower \`tail\` or choose a \`service\``);
@@ -98,7 +98,7 @@ export const STREAM_ROUTES: readonly Route[] = [
       return new StreamReply(async ({ signal, send }) => {
         const note = (message: string): void => send(createMessage('note', { message }));
         const onItem = (line: ContainerLogLine): void => send(createMessage('log', line));
-        await app.stacks.logs({ stack, ...query }, { ...call, stop: signal, note, onItem });
+        await app.stacks.logs({ stack, ...query, requiresRedaction: true }, { ...call, stop: signal, note, onItem });
         send(createMessage('end', {}));
       });
     },
