@@ -160,7 +160,7 @@ export class SampleFleet {
       kind: 'Controller',
       state: this.#path('state'),
       sources: [{ url: bare, poll: '2s' }],
-      archives: { replicas: [{ name: 'nas', kind: 'dir', path: this.#path('nas') }] },
+      archives: { replicas: [{ name: 'nas', kind: 'dir', directory: this.#path('nas') }] },
       api: { tokenFile: this.#path('operator-token'), readOnlyTokenFile: this.#path('read-only-token') },
     };
     const lines = Object.entries(settings).map(([key, value]) => `${key}: ${JSON.stringify(value)}`);
