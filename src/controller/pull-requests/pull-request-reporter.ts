@@ -121,6 +121,10 @@ export class PullRequestReporter {
     if (sections === null) return;
     const maxBytes = this.#forge.maxCommentBytes;
     const report = composeReport(sections, { head: pull.headCommit, maxBytes, redact: deps.redact });
+    follower.storeRequests(
+      pull.number,
+      sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests),
+    );
     if (!report.isEmpty) follower.markCommented(pull.number);
     const isWritten = await this.#write(pull, memo, report);
     if (isWritten && pull.merge && report.isFinal) follower.delete(pull.number);

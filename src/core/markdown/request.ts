@@ -2,6 +2,7 @@
 // data, are rounded, because each change edits the comment.
 
 import { plural } from '../plural.ts';
+import { formatApproveCommand, formatRejectCommand } from '../request/commands.ts';
 import { formatDiscard, formatDiscarded, formatUtcMinute } from '../request/discard.ts';
 import { formatItemName } from '../request/item-name.ts';
 import { WAITING_REASON } from '../request/lifecycle.ts';
@@ -127,10 +128,9 @@ function formatLosses({ discards, state, isFinished, kind }: RequestSummary): st
   return `**What will be lost**\n\n${list(lines.map(text))}`;
 }
 
-/** The hash makes the command sign only the content that the comment describes. */
-const formatCommands = ({ id, subject }: RequestSummary): string =>
+const formatCommands = (summary: RequestSummary): string =>
   joinBlocks([
     'Sign in your own clone. A review on this page does not count.',
-    codeBlock(`windlass approve ${id} --push${subject === null ? '' : ` --sha256 ${subject.slice(0, 16)}`}`, 'sh'),
-    `To stop the request, run ${code(`windlass reject ${id} --push`)}.`,
+    codeBlock(formatApproveCommand(summary), 'sh'),
+    `To stop the request, run ${code(formatRejectCommand(summary.id))}.`,
   ]);

@@ -3,20 +3,16 @@ import { describeUncoveredData } from '../../core/archive/partial.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PublishedArchive, StatusContent, StatusIdentity } from '../../core/published/document.ts';
 import { redactJson } from '../../core/redact-json.ts';
-import { isReachable, isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { ArchiveCatalog } from '../archive/catalog.ts';
 import { listReplicaStatuses } from '../archive/replicate.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isTemporaryStack } from '../reconcile/request-stacks.ts';
+import { MAX_REQUESTS, selectRequests } from '../requests/select-requests.ts';
 import { summariseRequest } from '../requests/summarise-request.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
 
-/** Each summary reads an archive and can measure volumes. */
-const MAX_REQUESTS = 200;
-/** Anyone who can push can add unsigned requests, which must not crowd out the others. */
-const MAX_UNSIGNED_REQUESTS = 20;
 /** Only this many partial archives name their omissions, because each needs its manifest read. */
 const MAX_EXPLAINED_ARCHIVES = 50;
 const MAX_REPLICA_ONLY = 2_000;
@@ -109,26 +105,11 @@ async function listRequests(
   const ledger = ctx.deps.trust?.ledger;
   if (!ledger) return { requests: [], omitted: 0 };
   const trust = await attempt('the pending requests', () => loadTrustSnapshot(ctx.deps, commit));
-  const evaluations = new Map(trust?.requests.map(({ id, evaluation }) => [id, evaluation]));
-  // Without its evaluation, a pending request would look as if its file had been removed.
-  const stored = ledger.snapshots().filter(({ state }) => trust !== null || !isReachable(state, 'scheduled'));
-  const snapshots = new Map(stored.map((snapshot) => [snapshot.id, snapshot]));
-  const candidates = [...new Set([...snapshots.keys(), ...evaluations.keys()])].map((id) => {
-    const snapshot = snapshots.get(id);
-    const evaluation = evaluations.get(id) ?? null;
-    const isClaimed = ledger.findClaim(id) !== null;
-    const isFinished = snapshot !== undefined && isTerminal(snapshot.state);
-    const isUnsigned = !isClaimed && evaluation !== null && evaluation.requester === null;
-    const isOpen = !isFinished && (isClaimed || evaluation !== null);
-    return { id, evaluation, isUnsigned, isOpen, sinceMs: snapshot?.sinceMs ?? Number.MAX_SAFE_INTEGER };
-  });
-  candidates.sort((a, b) => Number(b.isOpen) - Number(a.isOpen) || b.sinceMs - a.sinceMs);
-  let unsigned = 0;
-  const selected = candidates.filter(({ isUnsigned }) => !isUnsigned || ++unsigned <= MAX_UNSIGNED_REQUESTS);
+  const { selected, omitted } = selectRequests(ledger, trust);
   const requests: RequestSummary[] = [];
-  for (const { id, evaluation } of selected.slice(0, MAX_REQUESTS)) {
+  for (const request of selected) {
     signal.throwIfAborted();
-    requests.push(await summariseRequest(ctx, { id, evaluation, listing: archives ?? undefined }, signal));
+    requests.push(await summariseRequest(ctx, { ...request, listing: archives ?? undefined }, signal));
   }
-  return { requests, omitted: candidates.length - requests.length + (trust?.skippedCount ?? 0) };
+  return { requests, omitted };
 }

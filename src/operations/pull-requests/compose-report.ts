@@ -25,6 +25,7 @@ export function mergeSections(sections: readonly Section[]): Section {
     markdown: joinBlocks(sections.map(({ markdown }) => markdown)),
     description: sections.flatMap((section) => (section.state === state ? section.description : [])).join('; '),
     isProvisional: hasState('pending') || sections.some(({ isProvisional }) => isProvisional),
+    unmergedRequests: sections.flatMap(({ unmergedRequests = [] }) => unmergedRequests),
   };
 }
 

@@ -1,7 +1,7 @@
 // Decides which pull requests to report on, and stores them, so that a merge is followed up even after a restart.
 import { Fault } from '../../core/fault.ts';
 import type { Forge, PullRequest } from '../../ports/forge.ts';
-import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
+import type { FollowedPullRequest, UnmergedRequest } from '../../state/records/pull-request.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { descendsFrom } from '../source/accept-revision.ts';
 
@@ -9,6 +9,15 @@ import { descendsFrom } from '../source/accept-revision.ts';
 const MAX_SEARCHED_COMMITS = 200;
 /** An outcome can stay open forever, for example while a stack is suspended. */
 const MAX_FOLLOW_MS = 30 * 24 * 3600_000;
+
+const toKeyPrefix = (forge: Forge, branch: string): string => `${forge.repository}:${branch}:`;
+
+/** Returns the pull requests that were open when the forge last answered, newest first. */
+export function listOpenPullRequests({ forge, source, state }: Dependencies): readonly FollowedPullRequest[] {
+  if (!forge) return [];
+  const records = state.source.pullRequests.list(toKeyPrefix(forge, source.spec.ref.replace(/^refs\/heads\//, '')));
+  return records.filter(({ merge }) => merge === null).sort((a, b) => b.number - a.number);
+}
 
 export class PullRequestFollower {
   readonly #deps: Dependencies;
@@ -21,7 +30,7 @@ export class PullRequestFollower {
     this.#deps = deps;
     this.#forge = forge;
     this.#branch = branch;
-    this.#key = `${forge.repository}:${branch}:`;
+    this.#key = toKeyPrefix(forge, branch);
   }
 
   /**
@@ -61,6 +70,12 @@ export class PullRequestFollower {
     const record = this.#get(number);
     if (record && !record.hasComment)
       this.#deps.state.source.pullRequests.put(this.#key + number, { ...record, hasComment: true });
+  }
+
+  storeRequests(number: number, requests: readonly UnmergedRequest[]): void {
+    const record = this.#get(number);
+    if (record && JSON.stringify(record.requests ?? []) !== JSON.stringify(requests))
+      this.#deps.state.source.pullRequests.put(this.#key + number, { ...record, requests });
   }
 
   delete(number: number): void {
@@ -108,11 +123,11 @@ export class PullRequestFollower {
     return this.#deps.state.source.pullRequests.get(this.#key + number);
   }
 
-  #store({ number, headCommit, headRef, mergeCommit }: PullRequest, branchTip: string): void {
+  #store({ number, headCommit, headRef, mergeCommit, url }: PullRequest, branchTip: string): void {
     const stored = this.#get(number);
     if (stored?.merge) return;
     const merge = mergeCommit === null ? null : { commit: mergeCommit, seenAtMs: this.#deps.clock.nowMs() };
-    const record = { number, headCommit, headRef, branchTip, merge, hasComment: stored?.hasComment ?? false };
+    const record = { ...(stored ?? { hasComment: false }), number, headCommit, headRef, branchTip, merge, url };
     if (JSON.stringify(record) !== JSON.stringify(stored))
       this.#deps.state.source.pullRequests.put(this.#key + number, record);
   }

@@ -2,29 +2,28 @@
 import { code, joinBlocks, list } from '../../core/markdown/markdown.ts';
 import { decideRequestVerdict, formatRequest } from '../../core/markdown/request.ts';
 import { redactJson } from '../../core/redact-json.ts';
+import { listRequestFields } from '../../core/request/fields.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import type { RequestSummary } from '../../core/request/summary.ts';
 import { hashFileBytes } from '../../core/trust/policy/policy-file.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { isMisnamedRequest, parseRequestPath, readRequest } from '../../core/trust/request/request-file.ts';
-import { summariseRequest } from '../requests/summarise-request.ts';
+import { createSummaryCache } from '../requests/summary-cache.ts';
+import { loadAcceptedTrust } from '../trust/accepted-trust.ts';
 import { readBoundedFile } from '../trust/bounded-file.ts';
 import { previewRequests } from '../trust/preview-requests.ts';
-import { loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
+import type { TrustSnapshot } from '../trust/trust-snapshot.ts';
 import { mergeSections } from './compose-report.ts';
 import type { Section, SectionInput, SectionProvider } from './section.ts';
 
 const MAX_REQUESTS = 20;
-/** A summary reads the archive store and measures volumes, which is too slow for every poll. */
 const SUMMARY_TTL_MS = 5 * 60_000;
-/** The comment shows these fields in rows of their own. */
-const COMMON_FIELDS = new Set(['apiVersion', 'kind', 'stack', 'stacks', 'archive', 'reason', 'expires', 'nonce']);
 
 export function createRequestSection(): SectionProvider {
-  const summaries = new Map<string, { readonly summary: RequestSummary; readonly atMs: number }>();
+  const summariseCached = createSummaryCache(SUMMARY_TTL_MS);
   return async (input) => {
     const { ctx, source, head, changedPaths, signal } = input;
-    const { clock, trust: config } = ctx.deps;
+    const { trust: config } = ctx.deps;
     const relevant = changedPaths.filter((path) => parseRequestPath(path) !== null || isMisnamedRequest(path));
     if (relevant.length === 0) return null;
     const present = new Set((await source.list(head)).entries.map(({ path }) => path));
@@ -38,40 +37,13 @@ export function createRequestSection(): SectionProvider {
     if (written.length > MAX_REQUESTS)
       return refuse('Requests', `more than ${MAX_REQUESTS} requests cannot be shown, so split the pull request`);
 
-    for (const [key, { atMs }] of summaries) if (clock.nowMs() - atMs > SUMMARY_TTL_MS) summaries.delete(key);
-    const summarise = async (id: string, evaluation: RequestEvaluation | null): Promise<RequestSummary> => {
-      const { subject, state, reason, detail, requester, approvals, mayStillSign } = evaluation ?? {};
-      const signed = [requester, ...(approvals ?? [])].map((signature) => signature?.principal);
-      // Before the merge, the end of a `minDelay` moves with the clock.
-      const cause = reason === 'delay-running' && input.mergeCommit === null ? '' : detail;
-      const key = JSON.stringify([
-        id,
-        subject,
-        state,
-        reason,
-        cause,
-        signed,
-        mayStillSign,
-        config.ledger?.snapshot(id),
-      ]);
-      const cached = summaries.get(key);
-      if (cached) return cached.summary;
-      const summary = await summariseRequest(ctx, { id, evaluation }, signal);
-      summaries.set(key, { summary, atMs: clock.nowMs() });
-      return summary;
-    };
-    const trust = await loadCurrentTrust(input);
+    const summarise = (id: string, evaluation: RequestEvaluation | null): Promise<RequestSummary> =>
+      summariseCached(ctx, { id, evaluation, isMerged: input.mergeCommit !== null }, signal);
+    const trust = await loadAcceptedTrust(ctx.deps, () => input.snapshot.revision.commit);
     const sections: Section[] = [];
     for (const path of written) sections.push(await describeFile(input, trust, path, summarise));
     return mergeSections(removals ? [...sections, removals] : sections);
   };
-}
-
-/** The controller may accept a newer commit at any time, and the older one would then look like rewritten history. */
-async function loadCurrentTrust({ ctx: { deps }, snapshot }: SectionInput): Promise<TrustSnapshot> {
-  const load = () => loadTrustSnapshot(deps, deps.trust?.ledger?.acceptedTip() ?? snapshot.revision.commit);
-  const trust = await load();
-  return trust.descendsFromAccepted ? trust : load();
 }
 
 async function describeFile(
@@ -109,9 +81,7 @@ async function describeFile(
       : null
     : ((await previewRequests(deps, trust, head, [path])).requests[0]?.evaluation ?? null);
   const summary = await summarise(id, evaluation);
-  const fields = Object.entries(readRequest(path, bytes).file?.request ?? {})
-    .filter(([name]) => !COMMON_FIELDS.has(name))
-    .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)] as const);
+  const fields = listRequestFields(readRequest(path, bytes).file?.request);
   const { state, headline } = decideRequestVerdict(summary, isMerged);
   // Escaping can split a secret, so the values are redacted before they are formatted.
   const view = redactJson({ summary, fields }, redact);
@@ -120,6 +90,7 @@ async function describeFile(
     state,
     description: `${headline}: ${id}`,
     isProvisional: !summary.isFinished && summary.state !== 'gone',
+    unmergedRequests: isMerged ? [] : [view],
   };
 }
 

@@ -1,5 +1,6 @@
 // The interface between the pull request reporter and the parts that each write one section of its comment.
 import type { Source } from '../../ports/source.ts';
+import type { UnmergedRequest } from '../../state/records/pull-request.ts';
 import type { OperationContext } from '../context.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
@@ -33,6 +34,8 @@ export interface Section {
   readonly description: string;
   /** Keeps following a merged pull request although `state` is not pending, because the outcome can still change. */
   readonly isProvisional?: boolean;
+  /** The requests that are not on the tracked branch yet. They are stored for the dashboard. */
+  readonly unmergedRequests?: readonly UnmergedRequest[];
 }
 
 /** Returns null if the pull request changes nothing that the section covers. It is called at every poll. */

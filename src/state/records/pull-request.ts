@@ -1,4 +1,12 @@
 // The stored record of a pull request that the controller reports on.
+import type { RequestField } from '../../core/request/fields.ts';
+import type { RequestSummary } from '../../core/request/summary.ts';
+
+/** A request as the comment describes it, with secrets redacted. It is for display only. */
+export interface UnmergedRequest {
+  readonly summary: RequestSummary;
+  readonly fields: readonly RequestField[];
+}
 
 export interface FollowedPullRequest {
   readonly number: number;
@@ -10,4 +18,8 @@ export interface FollowedPullRequest {
   readonly merge: { readonly commit: string; readonly seenAtMs: number } | null;
   /** A comment that exists must be updated even when no section is left. */
   readonly hasComment: boolean;
+  /** The web page, as the forge reports it. Older records lack this field. */
+  readonly url?: string;
+  /** The requests that the last report found. Absent if there were none. */
+  readonly requests?: readonly UnmergedRequest[];
 }

@@ -1,0 +1,82 @@
+// Joins each stack's archives with its failed backups and its drills, from the store's index and the stored state.
+import { Fault } from '../../core/fault.ts';
+import type { RunRecord } from '../../core/status/event.ts';
+import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { isTemporaryStack } from '../../operations/reconcile/request-stacks.ts';
+import type { LastDrill } from '../../state/records/drill.ts';
+import { requireStack } from '../stacks/lookup.ts';
+import { type ArchiveSummary, listArchives } from './list.ts';
+
+/** The history also holds deploys, and only this many of its newest runs are searched. */
+const MAX_SEARCHED_RUNS = 1_000;
+/** The most archives, and the most runs, of one timeline. */
+const MAX_ENTRIES = { oneStack: 500, allStacks: 30 };
+
+export type BackupRun = Pick<RunRecord, 'id' | 'trigger' | 'outcome' | 'message' | 'startedAtMs' | 'endedAtMs'> & {
+  readonly operation: 'backup' | 'drill';
+};
+
+export interface StackTimeline {
+  readonly stack: string;
+  /** False if only archives of the stack are left. */
+  readonly isDeployed: boolean;
+  readonly status: BackupStatus | null;
+  readonly lastDrill: LastDrill | null;
+  /** A cron expression in UTC. */
+  readonly drillSchedule: string | null;
+  /** The newest archives, newest first. */
+  readonly archives: readonly ArchiveSummary[];
+  readonly archiveCount: number;
+  /** The recent drills, and the recent backups that have created no archive, newest first. */
+  readonly runs: readonly BackupRun[];
+}
+
+export interface BackupTimelines {
+  /** Every stack that is deployed or has an archive, sorted by ID. */
+  readonly stacks: readonly StackTimeline[];
+  /** Group archives, and unreadable archives whose stack is unknown. */
+  readonly otherArchives: readonly ArchiveSummary[];
+  /** Why the archives are unknown, or null. */
+  readonly fault: { readonly code: string; readonly message: string; readonly help: string } | null;
+}
+
+/** A store that cannot be read does not hide the failed backups that it causes. */
+export async function listTimelines(
+  ctx: OperationContext,
+  { stack: only }: { readonly stack?: string | undefined },
+): Promise<BackupTimelines> {
+  const { store, state } = ctx.deps;
+  let fault: BackupTimelines['fault'] = null;
+  const listed = await listArchives(ctx, { stack: only }).catch((error: unknown) => {
+    if (!(error instanceof Fault)) throw error;
+    fault = { code: error.code, message: error.message, help: error.help };
+    return [];
+  });
+  const archives = Map.groupBy(listed, (archive) => (archive.kind === 'archive' ? archive.stack : archive.wasOf));
+  if (only !== undefined && !archives.has(only) && fault === null) await requireStack(ctx, only);
+  const history = store.runs({ ...(only === undefined ? {} : { stack: only }), limit: MAX_SEARCHED_RUNS });
+  const runs = Map.groupBy(history, ({ stack }) => stack);
+  const deployed = new Set(
+    store.allApplied().flatMap((applied) => (isTemporaryStack(state, applied) ? [] : applied.stack)),
+  );
+  const names =
+    only === undefined ? new Set([...deployed, ...archives.keys()].filter((name) => name !== null)) : [only];
+  const limit = only === undefined ? MAX_ENTRIES.allStacks : MAX_ENTRIES.oneStack;
+  const stacks = [...names].sort().map((stack) => ({
+    stack,
+    isDeployed: deployed.has(stack),
+    status: getBackupStatus(ctx, stack),
+    lastDrill: state.stack.lastDrills.get(stack),
+    drillSchedule: state.stack.drillSchedules.get(stack)?.schedule ?? null,
+    archives: archives.get(stack)?.slice(0, limit) ?? [],
+    archiveCount: archives.get(stack)?.length ?? 0,
+    runs: (runs.get(stack) ?? []).flatMap(toBackupRun).slice(0, limit),
+  }));
+  return { stacks, otherArchives: archives.get(null)?.slice(0, MAX_ENTRIES.oneStack) ?? [], fault };
+}
+
+function toBackupRun({ id, operation, trigger, outcome, message, startedAtMs, endedAtMs }: RunRecord): BackupRun[] {
+  const isListed = operation === 'drill' || (operation === 'backup' && outcome !== 'succeeded');
+  return isListed ? [{ id, operation, trigger, outcome, message, startedAtMs, endedAtMs }] : [];
+}
