@@ -53,6 +53,8 @@ function Pages() {
               <Route path="/backups/:archive?">
                 {({ archive }) => <BackupsPage archive={archive && decodeSegment(archive)} />}
               </Route>
+              <Route path="/backups/stacks/:id">{({ id }) => <BackupsPage stack={decodeSegment(id)} />}</Route>
+              <Route path="/backups/archives/:id">{({ id }) => <BackupsPage archive={decodeSegment(id)} />}</Route>
               <Route path="/requests/:name?">{({ name }) => <RequestsPage name={name && decodeSegment(name)} />}</Route>
               <Route>
                 <Page title="Page not found">

@@ -15,6 +15,8 @@ const MAX_ENTRIES = { oneStack: 500, allStacks: 30 };
 
 export type BackupRun = Pick<RunRecord, 'id' | 'trigger' | 'outcome' | 'message' | 'startedAtMs' | 'endedAtMs'> & {
   readonly operation: 'backup' | 'drill';
+  /** Set for a drill that succeeded, but with an archive that leaves out data. */
+  readonly isPartial: boolean;
 };
 
 export interface StackTimeline {
@@ -71,12 +73,18 @@ export async function listTimelines(
     drillSchedule: state.stack.drillSchedules.get(stack)?.schedule ?? null,
     archives: archives.get(stack)?.slice(0, limit) ?? [],
     archiveCount: archives.get(stack)?.length ?? 0,
-    runs: (runs.get(stack) ?? []).flatMap(toBackupRun).slice(0, limit),
+    runs: (runs.get(stack) ?? []).flatMap((run) => toBackupRun(run, archives.get(stack) ?? [])).slice(0, limit),
   }));
   return { stacks, otherArchives: archives.get(null)?.slice(0, MAX_ENTRIES.oneStack) ?? [], fault };
 }
 
-function toBackupRun({ id, operation, trigger, outcome, message, startedAtMs, endedAtMs }: RunRecord): BackupRun[] {
-  const isListed = operation === 'drill' || (operation === 'backup' && outcome !== 'succeeded');
-  return isListed ? [{ id, operation, trigger, outcome, message, startedAtMs, endedAtMs }] : [];
+function toBackupRun(run: RunRecord, archives: readonly ArchiveSummary[]): BackupRun[] {
+  const { id, operation, trigger, outcome, message, startedAtMs, endedAtMs } = run;
+  if (operation !== 'drill' && (operation !== 'backup' || outcome === 'succeeded')) return [];
+  // A drill restores the latest backup.
+  const drilled = archives.find(
+    (entry) => entry.kind === 'archive' && entry.purpose === 'backup' && entry.madeAtMs <= startedAtMs,
+  );
+  const isPartial = outcome === 'succeeded' && drilled?.partial === true;
+  return [{ id, operation, trigger, outcome, message, startedAtMs, endedAtMs, isPartial }];
 }

@@ -1,0 +1,195 @@
+// One archive: what it holds, how it was checked, and the command that requests its restore.
+import { Anchor, Checkbox, Group, Stack, Text, TextInput } from '@mantine/core';
+import { useState } from 'react';
+import type { ArchiveDescription, ArchiveSummary } from '../../../../src/app/backups/list.ts';
+import { formatRestoreCommand, type RestoreCommand } from '../../../../src/core/request/commands.ts';
+import { formatSize } from '../../../../src/core/size.ts';
+import { formatAge } from '../../../../src/core/status/format-condition.ts';
+import { useApi } from '../../api/queries.ts';
+import { Banner } from '../../components/banner.tsx';
+import { CopyCommand } from '../../components/copy-command.tsx';
+import { type Fact, Facts } from '../../components/facts.tsx';
+import { Moment } from '../../components/moment.tsx';
+import { Page, Panel } from '../../components/page.tsx';
+import { ErrorState, QueryView } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { describeArchive } from './describe.ts';
+import { archiveHref, timelineHref } from './links.ts';
+import { MountList } from './mounts.tsx';
+
+type StackManifest = Extract<ArchiveDescription['manifest'], { stack: string }>;
+
+export function ArchivePage({ id }: { readonly id: string }) {
+  const query = useApi<ArchiveDescription>(`backups/${encodeURIComponent(id)}`);
+  const manifest = query.data?.manifest;
+  const params = { stack: manifest && 'stack' in manifest ? manifest.stack : undefined };
+  const listing = useApi<readonly ArchiveSummary[]>('backups', { params, enabled: manifest !== undefined });
+  const summary = listing.data?.find((archive) => archive.id === query.data?.id);
+  const entry = summary && describeArchive(summary);
+  return (
+    <Page
+      title={`Archive ${id.slice(0, 12)}`}
+      badges={entry && <StatusBadge tone={entry.tone}>{entry.label}</StatusBadge>}
+      description={
+        <Anchor inherit href="#/backups">
+          All backups
+        </Anchor>
+      }
+    >
+      {listing.error && (
+        <ErrorState title="Cannot load the archive's checks" error={listing.error} onRetry={listing.refetch} />
+      )}
+      <QueryView query={query}>{(archive) => <Details archive={archive} summary={summary} />}</QueryView>
+    </Page>
+  );
+}
+
+interface DetailsProps {
+  readonly archive: ArchiveDescription;
+  /** Undefined while the list loads, and for an archive that only a replica has. */
+  readonly summary: ArchiveSummary | undefined;
+}
+
+function Details({ archive: { id, signedBy, partial, manifest }, summary }: DetailsProps) {
+  const isOfStack = 'stack' in manifest;
+  const target = isOfStack ? { stack: manifest.stack } : { stacks: manifest.members.map(({ stack }) => stack) };
+  const mono = (text: string | undefined) => text && <span className="mono">{text}</span>;
+  const facts: readonly Fact[] = [
+    [
+      'Stack',
+      isOfStack && (
+        <Anchor key="stack" inherit href={timelineHref(manifest.stack)}>
+          {manifest.stack}
+        </Anchor>
+      ),
+    ],
+    ['Group', manifest.group],
+    ['Created', <Moment key="created" ms={manifest.madeAtMs} />],
+    ['Commit', isOfStack && mono(manifest.revision?.commit.slice(0, 12))],
+    ...(summary ? listChecks(summary) : []),
+    ['ID', mono(id)],
+    ['Signed by', mono(signedBy)],
+  ];
+  return (
+    <>
+      {summary?.damagedAtMs && (
+        <Banner tone="bad" title="This archive is damaged">
+          Found at <Moment ms={summary.damagedAtMs} />. Choose another archive, or fetch this one from a replica.
+        </Banner>
+      )}
+      {partial && (
+        <Banner tone="warn" title="This archive is partial">
+          It leaves out some data, which a restore cannot bring back.
+        </Banner>
+      )}
+      <div className="backup-columns" data-even>
+        <Stack gap="md" miw={0}>
+          <Panel title="Details">
+            <Facts facts={facts} />
+          </Panel>
+          <RestorePanel archive={id} target={target} />
+        </Stack>
+        <Stack gap="md" miw={0}>
+          {isOfStack ? (
+            <Contents manifest={manifest} />
+          ) : (
+            <Panel title="Members">
+              <Facts
+                facts={manifest.members.map(({ stack, archive }) => [
+                  stack,
+                  <Anchor key={stack} inherit href={archiveHref(archive)}>
+                    {mono(archive.slice(0, 12))}
+                  </Anchor>,
+                ])}
+              />
+            </Panel>
+          )}
+        </Stack>
+      </div>
+    </>
+  );
+}
+
+function listChecks(summary: ArchiveSummary): readonly Fact[] {
+  const { durationMs, readAtMs, verifiedAtMs, replicas } = summary;
+  const formatCheck = (ms: number | null) => (ms === null ? 'Never' : <Moment ms={ms} />);
+  return [
+    ['Size', summary.kind === 'archive' && formatSize(summary.sizeBytes)],
+    ['Took', durationMs !== null && formatAge(Math.max(1_000, durationMs))],
+    ['Digests checked', formatCheck(readAtMs)],
+    ['Passed a drill', formatCheck(verifiedAtMs)],
+    ['Replicas', replicas.join(', ') || 'None'],
+  ];
+}
+
+function Contents({
+  manifest: { payloads, mounts = [], images, vault, notCaptured },
+}: {
+  readonly manifest: StackManifest;
+}) {
+  const leftOut = mounts.filter(({ status }) => status !== 'captured');
+  const formatItem = (key: string, name: string, detail: string) => (
+    <li key={key}>
+      <Group justify="space-between" gap={6}>
+        <span className="mono">{name}</span>
+        <Text span size="sm" c="dimmed">
+          {detail}
+        </Text>
+      </Group>
+    </li>
+  );
+  return (
+    <>
+      <Panel title="Contents">
+        <ul className="ruled-list">
+          {payloads.map(({ kind, name, plainBytes }) =>
+            formatItem(`${kind} ${name}`, name, `${kind} · ${formatSize(plainBytes)}`),
+          )}
+          {vault.keys.map(({ scope, key }) => formatItem(`${scope} ${key}`, key, 'secret · encrypted'))}
+          {images.map(({ service, reference }) => formatItem(service, reference, `image reference of ${service}`))}
+        </ul>
+      </Panel>
+      {leftOut.length + notCaptured.length > 0 && (
+        <Panel title="Left out">
+          {leftOut.length > 0 ? (
+            <MountList mounts={leftOut} />
+          ) : (
+            <ul className="ruled-list">
+              {notCaptured.map((line) => (
+                <li key={line}>{line}</li>
+              ))}
+            </ul>
+          )}
+        </Panel>
+      )}
+    </>
+  );
+}
+
+function RestorePanel({ archive, target }: Pick<RestoreCommand, 'archive' | 'target'>) {
+  const [reason, setReason] = useState('');
+  const [opensPullRequest, setOpensPullRequest] = useState(true);
+  const publish = opensPullRequest ? '--pr' : '--push';
+  return (
+    <Panel title="Request a restore">
+      <Stack gap="sm">
+        <Text size="sm">
+          Run this in your clone of the repository. It shows what would be lost and signs a request, which runs once it
+          has its approvals.
+        </Text>
+        <TextInput
+          label="Reason"
+          placeholder="What happened?"
+          value={reason}
+          onChange={(event) => setReason(event.currentTarget.value)}
+        />
+        <Checkbox
+          label="Open a pull request, instead of pushing to the branch"
+          checked={opensPullRequest}
+          onChange={(event) => setOpensPullRequest(event.currentTarget.checked)}
+        />
+        <CopyCommand command={formatRestoreCommand({ archive, target, reason: reason.trim() || 'REASON', publish })} />
+      </Stack>
+    </Panel>
+  );
+}

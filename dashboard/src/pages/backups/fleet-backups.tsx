@@ -1,0 +1,184 @@
+// The backups of all stacks, problems first, with the data that is in no backup and the replicas.
+import { Anchor, Button, Group, Stack, Text, TextInput } from '@mantine/core';
+import { useDidUpdate } from '@mantine/hooks';
+import { Archive, Search } from 'lucide-react';
+import { useMemo, useState } from 'react';
+import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
+import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
+import { useApi, useStacks } from '../../api/queries.ts';
+import { Banner } from '../../components/banner.tsx';
+import { Page, Panel } from '../../components/page.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { EmptyState, QueryView } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { useQueryParams } from '../../frame/location.ts';
+import { describeArchive, findFailure, listEntries, PROTECTION, type Protection, rateProtection } from './describe.ts';
+import { EntryList, EntryStrip } from './entries.tsx';
+import { timelineHref } from './links.ts';
+import { MountList } from './mounts.tsx';
+import { Replicas } from './replicas.tsx';
+import { LastDrill, StoreProblem, TIMELINE_POLL_MS } from './stack-backups.tsx';
+
+const PAGE_SIZE = 50;
+const ORDER = Object.keys(PROTECTION) as readonly Protection[];
+
+interface RatedStack {
+  readonly timeline: StackTimeline;
+  readonly protection: Protection;
+}
+
+export function FleetBackups() {
+  const timelines = useApi<BackupTimelines>('backups/timeline', { pollMs: TIMELINE_POLL_MS });
+  // Coverage inspects the containers of every stack, so it is read once for each visit.
+  const coverage = useApi<readonly StackCoverage[]>('backups/coverage');
+  // Listing the archive store for every event of a rollout would be costly, so only changed backups cause a reload.
+  const stacks = useStacks().data;
+  const backupStates = useMemo(() => stacks && JSON.stringify(stacks.map(({ backup }) => backup)), [stacks]);
+  useDidUpdate(() => void timelines.refetch({ cancelRefetch: false }), [backupStates]);
+  return (
+    <Page title="Backups" description="Archives, failed backups and restore drills of every stack.">
+      <QueryView query={timelines}>
+        {(data) => (
+          <>
+            <StoreProblem fault={data.fault} />
+            <StackTable stacks={rateStacks(data, coverage.data ?? [])} />
+            <div className="backup-columns">
+              <Panel title="Data in no backup">
+                <QueryView query={coverage}>{(all) => <Gaps coverage={all} timelines={data} />}</QueryView>
+              </Panel>
+              <Stack gap="md" miw={0}>
+                <Replicas />
+                {data.otherArchives.length > 0 && (
+                  <Panel title="Group and unreadable archives">
+                    <EntryList entries={data.otherArchives.map(describeArchive)} />
+                  </Panel>
+                )}
+              </Stack>
+            </div>
+          </>
+        )}
+      </QueryView>
+    </Page>
+  );
+}
+
+function rateStacks({ stacks, fault }: BackupTimelines, coverage: readonly StackCoverage[]): readonly RatedStack[] {
+  const byStack = new Map(coverage.map((entry) => [entry.stack, entry]));
+  return stacks
+    .map((timeline) => ({
+      timeline,
+      protection: rateProtection(timeline, byStack.get(timeline.stack), fault === null),
+    }))
+    .sort((a, b) => ORDER.indexOf(a.protection) - ORDER.indexOf(b.protection));
+}
+
+function StackTable({ stacks }: { readonly stacks: readonly RatedStack[] }) {
+  const [params, updateParams] = useQueryParams();
+  const [limit, setLimit] = useState(PAGE_SIZE);
+  const search = params.get('q') ?? '';
+  const matching = stacks.filter(({ timeline }) => timeline.stack.includes(search.trim().toLowerCase()));
+  const searchBox = (
+    <TextInput
+      type="search"
+      size="xs"
+      aria-label="Search stacks"
+      placeholder="Search stacks"
+      leftSection={<Search size={14} />}
+      value={search}
+      onChange={(event) => updateParams({ q: event.currentTarget.value })}
+    />
+  );
+  return (
+    <Panel title="Stacks" actions={stacks.length > 0 && searchBox}>
+      <Group gap="xs" mb="sm">
+        {[...Map.groupBy(stacks, ({ protection }) => protection)].map(([protection, { length }]) => (
+          <StatusBadge key={protection} tone={PROTECTION[protection].tone}>
+            {length} {PROTECTION[protection].label.toLowerCase()}
+          </StatusBadge>
+        ))}
+      </Group>
+      {matching.length > 0 ? (
+        <table className="backup-table">
+          <thead>
+            <tr>
+              {['Stack', 'State', 'Timeline, newest last', 'Last backup', 'Next backup', 'Last drill'].map((name) => (
+                <th key={name}>{name}</th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {matching.slice(0, limit).map((stack) => (
+              <StackRow key={stack.timeline.stack} {...stack} />
+            ))}
+          </tbody>
+        </table>
+      ) : (
+        <EmptyState icon={Archive} title={stacks.length > 0 ? 'No stack matches' : 'Nothing to back up yet'}>
+          {stacks.length === 0 && 'A stack appears here once it is deployed.'}
+        </EmptyState>
+      )}
+      {matching.length > limit && (
+        <Button variant="default" size="xs" mt="md" onClick={() => setLimit(limit + 2 * PAGE_SIZE)}>
+          Show more of {matching.length} stacks
+        </Button>
+      )}
+    </Panel>
+  );
+}
+
+function StackRow({ timeline, protection }: RatedStack) {
+  const { stack, status, lastDrill } = timeline;
+  const entries = listEntries(timeline);
+  const lastMs = entries.find(({ archive, atMs }) => archive && atMs)?.atMs ?? status?.last?.atMs;
+  return (
+    <tr data-quiet={protection === 'stateless' || undefined}>
+      <th scope="row">
+        <Anchor inherit fw={600} href={timelineHref(stack)}>
+          {stack}
+        </Anchor>
+        <Text size="xs" c="dimmed" lineClamp={2}>
+          {findFailure(timeline)}
+        </Text>
+      </th>
+      <td>
+        <StatusBadge tone={PROTECTION[protection].tone}>{PROTECTION[protection].label}</StatusBadge>
+      </td>
+      <td>{entries.length > 0 && <EntryStrip entries={entries} />}</td>
+      <td data-label="Last backup">{lastMs ? <RelativeTime ms={lastMs} /> : 'Never'}</td>
+      <td data-label="Next backup">{status?.nextMs ? <RelativeTime ms={status.nextMs} /> : 'No schedule'}</td>
+      <td data-label="Last drill">
+        <LastDrill drill={lastDrill} />
+      </td>
+    </tr>
+  );
+}
+
+function Gaps({
+  coverage,
+  timelines,
+}: {
+  readonly coverage: readonly StackCoverage[];
+  readonly timelines: BackupTimelines;
+}) {
+  const withoutArchive = new Set(
+    timelines.stacks.flatMap(({ stack, archiveCount }) => (archiveCount > 0 ? [] : stack)),
+  );
+  const gaps = coverage.flatMap(({ stack, mounts }) =>
+    mounts
+      .map((mount) => ({ ...mount, stack, lacksBackup: timelines.fault === null && withoutArchive.has(stack) }))
+      .filter(({ status, lacksBackup }) => status !== 'captured' || lacksBackup),
+  );
+  const unread = coverage.filter(({ fault }) => fault !== null);
+  return (
+    <Stack gap="sm">
+      {unread.length > 0 && (
+        <Banner tone="warn" title="The mounts of some stacks are unknown">
+          {unread.slice(0, 3).map(({ stack, fault }) => `${stack}: ${fault?.message}\n`)}
+          {unread.length > 3 && `And ${unread.length - 3} more.`}
+        </Banner>
+      )}
+      {gaps.length > 0 && <MountList mounts={gaps} limit={PAGE_SIZE} />}
+      {gaps.length === 0 && unread.length === 0 && <Text size="sm">Backups cover every writable mount.</Text>}
+    </Stack>
+  );
+}

@@ -1,0 +1,144 @@
+// One stack's backups: their state, the timeline and the coverage of its mounts. The stack's page embeds this.
+import { Stack, Text } from '@mantine/core';
+import { Archive } from 'lucide-react';
+import type { StackCoverage } from '../../../../src/app/backups/coverage.ts';
+import type { BackupTimelines, StackTimeline } from '../../../../src/app/backups/timeline.ts';
+import { useApi } from '../../api/queries.ts';
+import { Banner } from '../../components/banner.tsx';
+import { CopyCommand } from '../../components/copy-command.tsx';
+import { Facts } from '../../components/facts.tsx';
+import { Moment } from '../../components/moment.tsx';
+import { Panel } from '../../components/page.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { EmptyState, QueryView } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { DRILL_RESULTS, findFailure, listEntries, PROTECTION, rateProtection } from './describe.ts';
+import { EntryList } from './entries.tsx';
+import { MountList } from './mounts.tsx';
+
+/** Retention, replication and a failed manual backup change the timeline without an event. */
+export const TIMELINE_POLL_MS = 30_000;
+
+export function StackBackups({ stack }: { readonly stack: string }) {
+  const options = { params: { stack }, live: stack, pollMs: TIMELINE_POLL_MS };
+  const query = useApi<BackupTimelines>('backups/timeline', options);
+  return (
+    <QueryView query={query}>
+      {({ stacks: [timeline], fault }) => timeline && <Timeline timeline={timeline} fault={fault} />}
+    </QueryView>
+  );
+}
+
+export function StoreProblem({ fault }: Pick<BackupTimelines, 'fault'>) {
+  if (fault === null) return null;
+  return (
+    <Banner tone="bad" title="Cannot list the archives">
+      {fault.code}: {fault.message}
+      <div>Help: {fault.help}</div>
+    </Banner>
+  );
+}
+
+function Timeline({ timeline, fault }: { readonly timeline: StackTimeline } & Pick<BackupTimelines, 'fault'>) {
+  const { stack, isDeployed, status, archives, archiveCount } = timeline;
+  const options = { params: { stack }, live: stack, enabled: isDeployed };
+  const coverage = useApi<readonly StackCoverage[]>('backups/coverage', options);
+  const { label, tone } = PROTECTION[rateProtection(timeline, coverage.data?.[0], fault === null)];
+  const entries = listEntries(timeline);
+  const failure = findFailure(timeline);
+  const lacksBackup = archiveCount === 0 && fault === null;
+  return (
+    <Stack gap="md">
+      <StoreProblem fault={fault} />
+      {failure !== null && (
+        <Banner tone="bad" title="The last backup failed">
+          {failure}
+          {status?.failing && (
+            <div>
+              Failures in a row: {status.failing.failures}. Next attempt: <RelativeTime ms={status.failing.nextMs} />.
+            </div>
+          )}
+        </Banner>
+      )}
+      {status?.overdueSinceMs && (
+        <Banner tone="bad" title="A scheduled backup is overdue">
+          It was due at <Moment ms={status.overdueSinceMs} />.
+        </Banner>
+      )}
+      <div className="backup-columns">
+        <Panel title="Timeline">
+          <EntryList entries={entries} />
+          {entries.length === 0 && fault === null && (
+            <EmptyState icon={Archive} title="No backups yet">
+              <Text inherit mb="xs">
+                Set <code>backup.schedule</code> in the stack's <code>stack.yaml</code>, or back it up now:
+              </Text>
+              <CopyCommand command={`windlass backup ${stack}`} />
+            </EmptyState>
+          )}
+          {archiveCount > archives.length && (
+            <Text size="sm" c="dimmed" mt="sm">
+              Only the newest {archives.length} of {archiveCount} archives are listed.
+            </Text>
+          )}
+        </Panel>
+        <Stack gap="md" miw={0}>
+          <Panel title="Protection" actions={<StatusBadge tone={tone}>{label}</StatusBadge>}>
+            <Schedules timeline={timeline} />
+          </Panel>
+          {isDeployed && (
+            <Panel title="Coverage">
+              <QueryView query={coverage}>
+                {([found]) => found && <Coverage coverage={found} lacksBackup={lacksBackup} />}
+              </QueryView>
+            </Panel>
+          )}
+        </Stack>
+      </div>
+    </Stack>
+  );
+}
+
+function Schedules({ timeline: { status, lastDrill, drillSchedule } }: { readonly timeline: StackTimeline }) {
+  const formatSchedule = (schedule: string | null | undefined) =>
+    schedule ? (
+      <>
+        <span className="mono">{schedule}</span> in UTC
+      </>
+    ) : (
+      'None'
+    );
+  return (
+    <Facts
+      facts={[
+        ['Last backup', status?.last ? <Moment key="last" ms={status.last.atMs} /> : 'Never'],
+        ['Schedule', formatSchedule(status?.schedule)],
+        ['Next backup', status?.nextMs && <Moment key="next" ms={status.nextMs} />],
+        ['Last drill', <LastDrill key="drill" drill={lastDrill} />],
+        ['Drill schedule', formatSchedule(drillSchedule)],
+      ]}
+    />
+  );
+}
+
+export function LastDrill({ drill }: { readonly drill: StackTimeline['lastDrill'] }) {
+  if (drill === null) return 'Never';
+  const { label, tone } = DRILL_RESULTS[drill.outcome];
+  return (
+    <StatusBadge plain tone={tone}>
+      {label} <RelativeTime ms={drill.atMs} />
+    </StatusBadge>
+  );
+}
+
+function Coverage({ coverage, lacksBackup }: { readonly coverage: StackCoverage; readonly lacksBackup: boolean }) {
+  const { fault, mounts } = coverage;
+  if (fault)
+    return (
+      <Banner tone="warn" title="Cannot read the stack's mounts">
+        {fault.code}: {fault.message}
+      </Banner>
+    );
+  if (mounts.length === 0) return <Text size="sm">The stack has no writable mounts.</Text>;
+  return <MountList mounts={mounts.map((mount) => ({ ...mount, lacksBackup }))} />;
+}

@@ -1,0 +1,222 @@
+// Everything that an approver needs to know about one request.
+import { Anchor, Group, Paper, Stack, Text, Title } from '@mantine/core';
+import type { ReactNode } from 'react';
+import type { RequestReview } from '../../../../src/app/requests/review.ts';
+import { formatItemName } from '../../../../src/core/request/item-name.ts';
+import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
+import { formatSize } from '../../../../src/core/size.ts';
+import { Banner } from '../../components/banner.tsx';
+import { CopyCommand } from '../../components/copy-command.tsx';
+import { type Fact, Facts } from '../../components/facts.tsx';
+import { formatMoment, Moment } from '../../components/moment.tsx';
+import { Panel } from '../../components/page.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { archiveHref } from '../backups/links.ts';
+import { formatTitle, getTone, isOpen, RequestBadge, requestHref } from './describe.tsx';
+import './requests.css';
+
+interface Props {
+  readonly request: RequestReview;
+}
+
+/** `level` is that of the card's heading. */
+export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 }) {
+  const { id, state, reason, detail, help, warnings, commands, items } = request;
+  const tone = getTone(request);
+  const section = (title: string, content: ReactNode) => (
+    <div>
+      <Title order={level === 2 ? 3 : 4} className="request-subtitle">
+        {title}
+      </Title>
+      {content}
+    </div>
+  );
+  return (
+    <Paper component="article" aria-label={id} withBorder p="md" pl="lg" className="request-card" data-tone={tone}>
+      <Stack gap="md">
+        <Group justify="space-between" gap="xs">
+          <Title order={level} size="h4" className="wrap-anywhere">
+            {formatTitle(request)}
+          </Title>
+          <RequestBadge request={request} />
+        </Group>
+        {state !== 'awaitingApprovals' && (detail || help) && (
+          <Banner tone={tone} title={request.isFinished ? 'Outcome' : reason}>
+            {detail}
+            {help && <div>Help: {help}</div>}
+          </Banner>
+        )}
+        {warnings.length > 0 && (
+          <Banner tone="warn" title="Check this before you sign">
+            {warnings.join('\n')}
+          </Banner>
+        )}
+        <div className="request-columns">
+          {section('Request', <Facts facts={listFacts(request)} />)}
+          {section('Signatures', <Signatures request={request} />)}
+          {request.kind !== null && section(getLossTitle(request), <Losses request={request} />)}
+        </div>
+        {items.length > 0 &&
+          section('Results', <Facts facts={items.map(({ item, state }) => [formatItemName(item), state])} />)}
+        {commands &&
+          section(
+            'To approve, run this in your own clone',
+            <>
+              <CopyCommand command={commands.approve} />
+              <Text size="sm" c="dimmed" mt={6} className="wrap-anywhere">
+                It signs only the version shown here. To stop the request, run <code>{commands.reject}</code>.
+              </Text>
+            </>,
+          )}
+      </Stack>
+    </Paper>
+  );
+}
+
+function listFacts(request: RequestReview): readonly Fact[] {
+  const { id, justification, fields, archive, expires, pullRequest } = request;
+  return [
+    [
+      'ID',
+      <Anchor key="id" inherit href={requestHref(id)}>
+        {id}
+      </Anchor>,
+    ],
+    ['Pull request', pullRequest && <PullRequestLink key="pull" {...pullRequest} />],
+    ['Reason', justification],
+    ...fields,
+    ...(archive ? listArchiveFacts(archive) : []),
+    ['Expires', expires !== null && isOpen(request) && <Moment key="expires" ms={Date.parse(expires)} />],
+  ];
+}
+
+function PullRequestLink({ number, url }: NonNullable<RequestReview['pullRequest']>) {
+  const text = `#${number}, not merged yet`;
+  // The address comes from the forge, and another scheme could run a script.
+  if (url === null || !/^https?:\/\//.test(url)) return text;
+  return (
+    <Anchor inherit href={url} target="_blank" rel="noreferrer">
+      {text}
+    </Anchor>
+  );
+}
+
+function listArchiveFacts({ id, madeAtMs, sizeBytes, uncovered, drilledAtMs }: RequestedArchive): readonly Fact[] {
+  return [
+    [
+      'Archive',
+      <span key="archive">
+        <Anchor inherit underline="always" href={archiveHref(id)}>
+          <span className="mono">{id.slice(0, 12)}</span>
+        </Anchor>
+        , {formatSize(sizeBytes)}
+      </span>,
+    ],
+    ['Backed up', <Moment key="created" ms={madeAtMs} />],
+    ['Coverage', uncovered.length === 0 ? 'Complete' : <strong key="partial">Partial: {uncovered.join('; ')}</strong>],
+    ['Drill', drilledAtMs === null ? 'Never passed one' : `Passed ${formatMoment(drilledAtMs)}`],
+  ];
+}
+
+function Signatures({ request }: Props) {
+  const { requester, approvedBy, missing, mayStillSign, ignored } = request;
+  const required = approvedBy.length + missing;
+  return (
+    <Stack gap={8}>
+      {missing > 0 && (
+        <div>
+          <Text size="sm" fw={600}>
+            {approvedBy.length} of {required} approvals
+          </Text>
+          <div className="request-meter" aria-hidden>
+            {Array.from({ length: required }, (_, index) => index).map((place) => (
+              <span key={place} data-tone={place < approvedBy.length ? 'good' : undefined} />
+            ))}
+          </div>
+        </div>
+      )}
+      <ul className="request-signatures" aria-label="Signatures">
+        <li>
+          <StatusBadge plain tone={requester ? 'good' : 'neutral'}>
+            {requester ? `${requester} requested` : 'No signature of a requester'}
+          </StatusBadge>
+        </li>
+        {approvedBy.map((name) => (
+          <li key={name}>
+            <StatusBadge plain tone="good">
+              {name} approved
+            </StatusBadge>
+          </li>
+        ))}
+        {missing > 0 &&
+          mayStillSign.map((name) => (
+            <li key={name}>
+              <StatusBadge plain tone="neutral">
+                {name} can still sign
+              </StatusBadge>
+            </li>
+          ))}
+        {ignored.map(({ oid, statementId, principal, reason, detail }) => (
+          <li key={`${oid} ${statementId}`}>
+            <StatusBadge plain tone="warn">
+              {principal ?? oid.slice(0, 12)} does not count
+            </StatusBadge>
+            <Text size="xs" c="dimmed" pl={19}>
+              {[reason, detail].filter(Boolean).join(': ')}
+            </Text>
+          </li>
+        ))}
+      </ul>
+    </Stack>
+  );
+}
+
+function getLossTitle(request: RequestReview): string {
+  if (isOpen(request)) return 'What will be lost';
+  return request.state === 'succeeded' ? 'What was lost' : 'Data that it targeted';
+}
+
+function Losses({ request }: Props) {
+  const { discards, state } = request;
+  // Nothing is recorded for a finished request that replaced no data, nor when measuring the data failed.
+  if (discards === null) return <Text size="sm">{isOpen(request) ? 'Unknown.' : 'Nothing is recorded.'}</Text>;
+  if (discards.length === 0)
+    return <Text size="sm">No existing data{state === 'succeeded' ? '' : ' is replaced'}.</Text>;
+  return (
+    <ul className="ruled-list request-losses" data-tone={isOpen(request) ? 'bad' : 'neutral'}>
+      {discards.map(({ kind, name, node, sizeBytesAtMost, sinceMs }) => (
+        <li key={`${name} ${node}`}>
+          <strong>{sinceMs === null ? 'All data' : `Data written since ${formatMoment(sinceMs)}`}</strong>
+          <div>
+            in {kind} <span className="mono">{name}</span>
+            {node && ` on node ${node}`}
+            {sizeBytesAtMost !== null &&
+              `, which ${isOpen(request) ? 'holds' : 'held'} up to ${formatSize(sizeBytesAtMost)}`}
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+export function RequestHistory({ request: { snapshot, pullRequest } }: Props) {
+  if (snapshot === null || pullRequest !== null) return null;
+  return (
+    <Panel title="History">
+      <ol className="ruled-list">
+        {snapshot.history.map(({ state, reason, atMs }) => (
+          <li key={`${atMs} ${state} ${reason}`}>
+            <Group justify="space-between" gap={6}>
+              <span>
+                <strong>{state}</strong> {reason !== state && reason}
+              </span>
+              <span>
+                <Moment ms={atMs} />
+              </span>
+            </Group>
+          </li>
+        ))}
+      </ol>
+    </Panel>
+  );
+}
