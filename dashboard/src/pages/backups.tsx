@@ -5,7 +5,13 @@ import { ArchivePage } from './backups/archive.tsx';
 import { FleetBackups } from './backups/fleet-backups.tsx';
 import { StackBackups } from './backups/stack-backups.tsx';
 
-export default function BackupsPage({ stack, archive }: { readonly stack?: string | undefined; readonly archive?: string | undefined }) {
+export default function BackupsPage({
+  stack,
+  archive,
+}: {
+  readonly stack?: string | undefined;
+  readonly archive?: string | undefined;
+}) {
   if (archive !== undefined) return <ArchivePage key={archive} id={archive} />;
   if (stack === undefined) return <FleetBackups />;
   return (
