@@ -68,6 +68,8 @@ INSTALL_LOCK = true
 [api]
 ; Small pages make a few pull requests enough to test paging.
 MAX_RESPONSE_ITEMS = 5
+[webhook]
+ALLOWED_HOST_LIST = loopback
 [log]
 LEVEL = Warn
 [cron.update_checker]

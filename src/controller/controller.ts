@@ -255,6 +255,8 @@ export class Controller {
   async #fetchOnWebhook(): Promise<boolean> {
     // A schedule has replaced polling, and a fetch would deploy the commit before its time.
     if (this.#options.pollMs === null) {
+      const message = 'a webhook arrived, but reconcile.schedule decides when to fetch; set `poll` to fetch at once';
+      this.#options.log({ level: 'info', message });
       await this.#pullRequests?.run();
       return true;
     }

@@ -57,7 +57,11 @@ export async function reconcileNow(
   return { result: wait ? await waitUntilReady(ctx, input, call) : { by: 'controller', stacks }, details: null };
 }
 
-async function waitUntilReady(ctx: OperationContext, input: ReconcileInput, call: Call): Promise<ReconcileNowResult> {
+export async function waitUntilReady(
+  ctx: OperationContext,
+  input: ReconcileInput,
+  call: Call,
+): Promise<ReconcileNowResult> {
   // Fail early: no stack can become Ready at a commit that was not accepted.
   const rejection = await checkTip(ctx);
   if (rejection) throw rejection;

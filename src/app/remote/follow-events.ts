@@ -8,6 +8,7 @@ import { type ApiClient, createEndedEarlyFault } from './api-client.ts';
 
 const RECONNECT_MS = 1_000;
 const MAX_OUTAGE_MS = 2 * 60_000;
+const TRANSIENT_CODES: readonly string[] = ['API_UNREACHABLE', 'UNAVAILABLE'];
 
 export interface FollowInput {
   readonly stack: string | undefined;
@@ -26,14 +27,16 @@ export async function followRemoteEvents(
     const request = { method: 'GET', path: ['events', 'stream'], query: { stack, after, stacks: false } } as const;
     for await (const { event, data } of client.stream(request, stop, note)) {
       lostAtMs = null;
-      if (event === 'ready' && after === undefined) {
+      // The server starts at a lower number if its state directory was replaced.
+      if (event === 'ready' && after !== undefined) after = (data as { seq: number }).seq;
+      else if (event === 'ready') {
         // The list is read after the subscription, so that no event can fall between the two.
         const recent = await listRecent();
         for (const item of recent) onItem(item);
         after = Math.max((data as { seq: number }).seq, recent.at(-1)?.seq ?? 0);
       } else if (event === 'gap') {
         const { missed } = data as { missed: number };
-        note(`warning: missed ${plural(missed, 'event')}, which the event log no longer holds`);
+        note(`warning: missed ${missed > 0 ? plural(missed, 'event') : 'events'}, which the event log no longer holds`);
       } else if (event === 'event' && (data as StackEvent).seq > (after ?? 0)) {
         after = (data as StackEvent).seq;
         onItem(data as StackEvent);
@@ -46,7 +49,7 @@ export async function followRemoteEvents(
       await readStream();
     } catch (error) {
       if (stop.aborted) return;
-      if (!(error instanceof Fault) || error.code !== 'API_UNREACHABLE' || after === undefined) throw error;
+      if (!(error instanceof Fault) || !TRANSIENT_CODES.includes(error.code) || after === undefined) throw error;
       if (lostAtMs === null) note(`warning: ${error.message}; reconnecting`);
       lostAtMs ??= clock.nowMs();
       if (clock.nowMs() - lostAtMs > MAX_OUTAGE_MS) throw error;

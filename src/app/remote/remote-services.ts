@@ -1,13 +1,16 @@
 // The shared services of a remote controller. Each method is a request to its API, and holds no rule of its own.
 import { Fault } from '../../core/fault.ts';
-import type { StackEvent } from '../../core/status/event.ts';
+import type { RunRecord, StackEvent } from '../../core/status/event.ts';
+import { UsageError } from '../../core/usage-error.ts';
 import type { ApiConnection, ApiRequest } from '../../ports/api-connection.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ArchiveDescription } from '../backups/list.ts';
 import type { Detailed } from '../call.ts';
 import type { DiffResult } from '../deployments/diff.ts';
 import type { PlanResult } from '../deployments/plan-result.ts';
+import type { RequestView } from '../requests/list.ts';
 import type { HistoryInput } from '../stacks/history.ts';
+import type { Suspension } from '../stacks/holds.ts';
 import type { ContainerLogLine } from '../stacks/logs.ts';
 import { ApiClient, createEndedEarlyFault } from './api-client.ts';
 import {
@@ -34,8 +37,10 @@ export async function connectServices(
     client.call({ method: 'GET', path, query }, stop);
   const below = (stack: string | undefined, name: string): string[] =>
     stack === undefined ? [name] : ['stacks', stack, name];
-  const listEvents = ({ stack, limit }: HistoryInput): Promise<readonly StackEvent[]> =>
-    get(['events'], { stack, limit });
+  // The API takes no limit of 0, but the request still reports an unknown stack.
+  const getList = async <Item>(path: readonly string[], limit: number, query: Query = {}): Promise<Item[]> =>
+    (await get<Item[]>(path, { ...query, limit: Math.max(limit, 1) })).slice(0, limit);
+  const listEvents = ({ stack, limit }: HistoryInput): Promise<StackEvent[]> => getList(['events'], limit, { stack });
 
   const session = await get<{ readonly nowMs?: unknown } | null>(['session']);
   if (typeof session?.nowMs !== 'number')
@@ -47,14 +52,17 @@ export async function connectServices(
     stacks: {
       list: ({ node } = {}) => get(['stacks'], { node }),
       get: ({ stack }) => get(['stacks', stack]),
-      resolveAddress: ({ address, ...options }) => get(['addresses', address], options),
-      history: ({ stack, limit }) => get(below(stack, 'history'), { limit }),
+      resolveAddress: ({ address, ...options }) => get(['cli', 'addresses', address], options),
+      history: ({ stack, limit }) => getList(below(stack, 'history'), limit),
       events: listEvents,
       followEvents: (input, call) =>
         followRemoteEvents(client, clock, { stack: input.stack, listRecent: () => listEvents(input) }, call),
-      wait({ stack, type, timeoutMs, revision }, call) {
-        const query = { for: type, timeoutMs, revision: revision ?? undefined, progress: true };
-        return client.call({ method: 'GET', path: below(stack, 'wait'), query }, call.stop, call.note);
+      async wait({ stack, type, timeoutMs, revision }, call) {
+        // Reads never fetch, so `head` could be an older commit than the one just pushed.
+        if (revision === 'head')
+          throw new UsageError('--revision head does not work with --server\n  help     give the ID of the commit');
+        const query = { for: type, timeoutMs, revision: revision ?? undefined };
+        return client.call({ method: 'GET', path: ['cli', ...below(stack, 'wait')], query }, call.stop, call.note);
       },
       async logs({ stack, ...query }, { stop, note, onItem }) {
         try {
@@ -72,26 +80,34 @@ export async function connectServices(
           if (!(query.follow && stop.aborted)) throw error;
         }
       },
-      suspend({ stack, reason, untilMs }) {
+      async suspend({ stack, reason, untilMs }) {
         const body = { reason, ...(untilMs > 0 ? { until: new Date(untilMs).toISOString() } : {}) };
-        return client.call({ method: 'POST', path: below(stack, 'suspend'), query: { details: true }, body }, stop);
+        const result = await client.call<Suspension>({ method: 'POST', path: below(stack, 'suspend'), body }, stop);
+        const [last] = await getList<RunRecord>(below(stack, 'history'), 1);
+        return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
     },
     deployments: {
       async plan({ stacks, node, steps }) {
-        const query = { stack: stacks, node, steps, details: true };
-        const { result, details } = await get<Detailed<PlanResult, PlanDetailsJson>>(['plan'], query);
+        const query = { stack: stacks, node, steps };
+        const { result, details } = await get<Detailed<PlanResult, PlanDetailsJson>>(['cli', 'plan'], query);
         return { result, details: decodePlanDetails(details) };
       },
       async diff({ stack, withFiles }) {
-        const query = { files: withFiles, details: true };
-        const { result, details } = await get<Detailed<DiffResult, DiffDetailsJson>>(below(stack, 'diff'), query);
+        const query = { files: withFiles };
+        const { result, details } = await get<Detailed<DiffResult, DiffDetailsJson>>(
+          ['cli', ...below(stack, 'diff')],
+          query,
+        );
         return { result, details: decodeDiffDetails(details) };
       },
       async reconcile({ stacks = [], wait, timeoutMs }, call) {
-        const body = { stacks, wait, timeoutMs };
-        const request = { method: 'POST', path: ['reconcile'], query: { progress: true }, body } as const;
+        for (const stack of stacks.length > 0 ? stacks : [undefined])
+          await client.call({ method: 'POST', path: below(stack, 'reconcile') }, call.stop);
+        call.note('reconcile triggered on the controller');
+        if (!wait) return { result: { by: 'controller', stacks }, details: null };
+        const request = { method: 'GET', path: ['cli', 'ready'], query: { stack: stacks, timeoutMs } } as const;
         return { result: await client.call(request, call.stop, call.note), details: null };
       },
     },
@@ -102,27 +118,32 @@ export async function connectServices(
     },
     backups: {
       create: ({ stack }, call) =>
-        client.call(
-          { method: 'POST', path: below(stack, 'backups'), query: { progress: true } },
-          call.signal,
-          call.note,
-        ),
+        client.call({ method: 'POST', path: ['cli', ...below(stack, 'backups')] }, call.signal, call.note),
       list: ({ stack, store }) => get(['backups'], { stack, store }),
       coverage: ({ stack }) => get(['backups', 'coverage'], { stack }),
       replicas: () => get(['backups', 'replicas']),
       async show({ id, store }) {
-        // Any other text could name a route, such as `coverage`.
-        if (!/^[0-9a-f]+$/i.test(id)) throw new Fault('NOT_FOUND', `${id} is not an archive ID`);
-        const query = { store, details: true };
-        const { result, details } = await get<Detailed<ArchiveDescription, ArchiveDetailsJson>>(['backups', id], query);
+        const query = { store };
+        const { result, details } = await get<Detailed<ArchiveDescription, ArchiveDetailsJson>>(
+          ['cli', 'backups', id],
+          query,
+        );
         return { result, details: decodeArchiveDetails(details, result) };
       },
     },
     requests: {
-      list: ({ id } = {}) => get(['requests'], { name: id }),
-      receipt: ({ id }) => get(['requests', id, 'receipt']),
+      async list({ id } = {}) {
+        if (id === undefined) return get(['requests']);
+        try {
+          return [await get<RequestView>(['requests', id])];
+        } catch (error) {
+          if (error instanceof Fault && error.code === 'NOT_FOUND') return [];
+          throw error;
+        }
+      },
+      receipt: ({ id }) => get(['cli', 'requests', id, 'receipt']),
     },
-    trust: { checkTip: () => get(['trust', 'denied-tip']) },
+    trust: { checkTip: () => get(['cli', 'denied-tip']) },
     nodes: { list: () => get(['nodes']) },
     // The server runs inside the controller.
     system: { nowMs: () => clock.nowMs() + offsetMs, controller: async () => session },

@@ -4,8 +4,10 @@ import type { OperationContext } from '../../operations/context.ts';
 import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
 import { expose } from '../expose.ts';
 import { requireStack } from '../stacks/lookup.ts';
+import { getWebhookInbox } from '../system/webhook-inbox.ts';
 import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
 import { SummaryCache } from './summary-cache.ts';
+import { waitUntilReadyAtLastFetch } from './wait-until-ready.ts';
 
 export type { EventDelivery };
 
@@ -20,6 +22,9 @@ export function createServingService(ctx: OperationContext) {
     requireStack: expose(ctx, requireStack),
     recordAction: expose(ctx, recordAction),
     triggerController: expose(ctx, triggerController),
+    waitUntilReady: expose(ctx, waitUntilReadyAtLastFetch),
+    /** Works only on the `App` that runs the controller. */
+    notifyWebhook: (): void => getWebhookInbox(ctx).notify(),
     resume: expose(ctx, resumeKeepingData),
     getLatestEventSeq: (): number => getLatestEventSeq(deps.store),
     /** Synchronous, so that a caller can join a subscription without missing or repeating an event. */

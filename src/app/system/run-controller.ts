@@ -11,6 +11,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
 import { findController } from './controller-link.ts';
 import { runningControllers } from './running-controller.ts';
+import { getWebhookInbox } from './webhook-inbox.ts';
 
 export type { PassProblem };
 
@@ -100,6 +101,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
   return new Controller({
     deps,
     ...input,
+    webhooks: getWebhookInbox(ctx),
     log,
     // Log the progress of hook steps, because they can take a long time.
     progress: (stack) => ({

@@ -6,7 +6,7 @@ import { STACK_ADDRESS } from '../../core/state/stack-address.ts';
 import type { RequestContext, Router, ServerContext } from '../context.ts';
 import { HttpError, refuseBusy } from '../errors.ts';
 import { EventHub } from './event-hub.ts';
-import { StreamReply } from './messages.ts';
+import { createMessage, StreamReply } from './messages.ts';
 import { parseBody, parseQuery } from './parameters.ts';
 import { API_PREFIX, type Cost, JsonText, type Route } from './route.ts';
 import { ROUTES } from './routes.ts';
@@ -50,6 +50,7 @@ class Api {
 
   async respond(route: Route, http: RequestContext): Promise<Response> {
     const request = await this.#readRequest(route, http);
+    if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
     const handle = async () => {
       const result = await route.handle(request);
       return result instanceof JsonText || result instanceof StreamReply
@@ -65,12 +66,33 @@ class Api {
     return http.body(reply.text, 200, { 'Content-Type': 'application/json' });
   }
 
+  async #respondWithProgress(route: Route, request: Request, http: RequestContext): Promise<Response> {
+    let work: Promise<void> | undefined;
+    const response = this.#context.openStream(http, ({ signal, send }) => {
+      const note = (message: string): void => {
+        request.call.note(message);
+        send(createMessage('note', { message }));
+      };
+      // A wait ends when its client leaves, but an action must finish.
+      const stop = route.method === 'GET' ? signal : request.call.stop;
+      const handle = () => route.handle({ ...request, call: { ...request.call, stop, note } });
+      const result = route.method === 'GET' ? handle() : this.#runAction(route, request, handle);
+      work = result.then((value) => send(createMessage('result', value)));
+      return work;
+    });
+    // At shutdown, the server waits for its handlers but not for its streams. The stream reports the error.
+    await work?.catch(() => {});
+    return response;
+  }
+
   async #readRequest(route: Route, http: RequestContext): Promise<Request> {
     const { stop, log } = this.#context;
     const query = parseQuery(route.query ?? {}, new URL(http.req.url).searchParams);
     const body = parseBody(route.body ?? {}, route.method === 'POST' ? await http.req.text() : '');
     const params: Record<string, string> = http.req.param();
-    const stacks = params['id'] === undefined ? [] : await this.#resolveAddress(params['id'], route.address);
+    const { id } = params;
+    const stacks =
+      id === undefined || route.address === 'unresolved' ? [] : await this.#resolveAddress(id, route.address);
     const [stack = ''] = stacks;
     const caller = http.get('caller');
     const note = (message: string): void => {

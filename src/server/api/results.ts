@@ -8,6 +8,7 @@ import type { PlanResult } from '../../app/deployments/plan-result.ts';
 import type { ReconcileNowResult } from '../../app/deployments/reconcile.ts';
 import type { PhaseActions } from '../../app/hooks/sequences.ts';
 import type { NodeStatus } from '../../app/nodes/list.ts';
+import type { ArchiveDetailsJson, DiffDetailsJson, PlanDetailsJson } from '../../app/remote/details.ts';
 import type { RequestView } from '../../app/requests/list.ts';
 import type { StackStatus } from '../../app/stacks/details.ts';
 import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
@@ -61,6 +62,15 @@ export interface ApiResults {
   suspendStack: Suspension;
   resumeStack: ResumeResult;
   backUpStack: ResultOf<App['backups']['create']>;
+  cliResolveAddress: readonly string[];
+  cliPlan: { readonly result: PlanResult; readonly details: PlanDetailsJson };
+  cliDiff: { readonly result: DiffResult; readonly details: DiffDetailsJson };
+  cliShowBackup: { readonly result: ArchiveDescription; readonly details: ArchiveDetailsJson };
+  cliGetReceipt: ResultOf<App['requests']['receipt']>;
+  cliGetDeniedTip: ResultOf<App['trust']['checkTip']>;
+  cliWait: ResultOf<App['stacks']['wait']>;
+  cliWaitUntilReady: ReconcileNowResult;
+  cliBackUp: ResultOf<App['backups']['create']>;
 }
 
 /** The data of each server-sent event, by the event's name. */
@@ -76,6 +86,8 @@ export interface StreamMessages {
   note: { readonly message: string };
   /** The containers have stopped logging. */
   end: Readonly<Record<string, never>>;
+  /** The result of a route that reports progress. It is the last message. */
+  result: unknown;
   error: ApiError;
 }
 

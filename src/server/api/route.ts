@@ -52,8 +52,8 @@ interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters,
   readonly summary: string;
   readonly query?: Query;
   readonly body?: Body;
-  /** How `{id}` is resolved. */
-  readonly address?: AddressOptions;
+  /** How `{id}` is resolved. With `unresolved`, the handler does that. */
+  readonly address?: AddressOptions | 'unresolved';
   /**
    * Bounds a GET that does more than read the state, and shares it between callers with the same URL, so its result must
    * not depend on the caller. `plan` evaluates stacks, and `inspect` asks an engine, git or an archive store.
@@ -61,6 +61,8 @@ interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters,
   readonly cost?: Cost;
   /** Names a POST in the event that records it. */
   readonly action?: string;
+  /** Answers with the events `note` and `result`, whose heartbeats keep a proxy from ending a long request. */
+  readonly reportsProgress?: boolean;
   /** The server-sent events, if the handler can return a stream. */
   readonly messages?: readonly MessageName[];
   handle(request: RouteRequest<ValuesOf<Query>, ValuesOf<Body>>): Promise<ApiResults[Id] | JsonText | StreamReply>;
