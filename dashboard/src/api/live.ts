@@ -28,8 +28,22 @@ interface StackChanges {
 let endRetryDelay = (): void => {};
 export const reconnectNow = (): void => endRetryDelay();
 
-/** Runs until `stop` is aborted. */
-export async function keepConnected(stop: AbortSignal): Promise<void> {
+/**
+ * Stays connected while the tab is visible, until `stop` is aborted. Over HTTP/1.1 a browser opens only six connections
+ * to a server, so the streams of background tabs would block every request.
+ */
+export function keepConnected(stop: AbortSignal): void {
+  let visible = new AbortController();
+  const update = (): void => {
+    visible.abort();
+    visible = new AbortController();
+    if (!document.hidden) void connectWithRetries(AbortSignal.any([stop, visible.signal]));
+  };
+  document.addEventListener('visibilitychange', update, { signal: stop });
+  update();
+}
+
+async function connectWithRetries(stop: AbortSignal): Promise<void> {
   connection.set({ state: 'connecting' });
   let lastSeenMs: number | null = null;
   let failures = 0;
@@ -63,16 +77,20 @@ async function followStream(stop: AbortSignal, onCurrent: () => void): Promise<s
   const broken = new AbortController();
   const abortAfter = (ms: number) => setTimeout(() => broken.abort(new Error('the controller does not respond')), ms);
   let watchdog = abortAfter(CONNECT_LIMIT_MS);
+  const startedAtMs = Date.now();
   let isOpen = false;
   // The list is loaded after the stream has opened, and changes wait for it, so that none falls between the two.
   let waiting: StackChanges[] | null = [];
   const loadCurrentState = async (): Promise<void> => {
     await fetchStacks();
-    if (broken.signal.aborted) return;
+    if (broken.signal.aborted || stop.aborted) return;
     for (const changes of waiting ?? []) applyChanges(changes);
     waiting = null;
     onCurrent();
-    if (connection.get().state === 'disconnected') void queryClient.invalidateQueries();
+    // What was loaded before this connection may have missed changes.
+    void queryClient.invalidateQueries({
+      predicate: ({ state }) => state.fetchStatus === 'idle' && state.dataUpdatedAt < startedAtMs,
+    });
     connection.set({ state: 'live' });
   };
   try {
@@ -121,11 +139,11 @@ function scheduleRefresh(stack: string): void {
 }
 
 function refreshOutdated(): void {
-  // A response that is under way may predate the change, and cancelling it would starve a slow query.
   const names = new Set<unknown>([true, ...outdatedStacks]);
   outdatedStacks.clear();
   for (const query of queryClient.getQueryCache().findAll({ predicate: ({ meta }) => names.has(meta?.live) })) {
     const live = query.meta?.live;
+    // A response that is under way may predate the change, but cancelling it would starve a slow query.
     if (query.state.fetchStatus === 'fetching') scheduleRefresh(typeof live === 'string' ? live : '');
     else void queryClient.invalidateQueries({ queryKey: query.queryKey, exact: true });
   }

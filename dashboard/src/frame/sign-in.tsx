@@ -50,8 +50,8 @@ export function SignIn({ wasRejected }: { readonly wasRejected: boolean }) {
               Sign in
             </Button>
             <Text size="sm" c="dimmed">
-              Tokens are in the files that <Code>api.tokenFile</Code> and <Code>api.readOnlyTokenFile</Code> name. This
-              tab keeps the token until you close it.
+              Use the token from the controller's <Code>api.tokenFile</Code> or <Code>api.readOnlyTokenFile</Code>. It
+              is kept until you close this tab.
             </Text>
           </Stack>
         </form>

@@ -47,6 +47,19 @@ export function describeFrame(ui: Dashboard): void {
       await page.getByRole('heading', { level: 1, name: proxy }).waitFor();
     });
 
+    it('frees its connection in a background tab, and reloads when it is shown again', async () => {
+      const page = await ui.open('/events');
+      await page.getByRole('status', { name: 'Connection' }).getByText('Live').waitFor();
+      await page.getByRole('list', { name: 'Events' }).waitFor();
+      const setHidden = (value: boolean) =>
+        page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${value}, configurable: true });
+          document.dispatchEvent(new Event('visibilitychange'))`);
+      const closed = page.waitForEvent('requestfailed', (request) => request.url().endsWith('/events/stream'));
+      await Promise.all([closed, setHidden(true)]);
+      const [response] = await Promise.all([page.waitForResponse(/\/events\?limit=300/), setHidden(false)]);
+      expect(response.status()).toBe(200);
+    });
+
     it('marks the data as stale while the controller is down, and catches up afterwards', async () => {
       const { mailer } = ui.sample.names;
       const page = await ui.open('/', { allowErrors: /net::ERR_|status of 503/ });

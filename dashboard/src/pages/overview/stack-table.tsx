@@ -36,7 +36,7 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
     <table className="stack-table" aria-label="Stacks" aria-rowcount={rows.length + 1}>
       <thead>
         <tr aria-rowindex={1}>
-          {['Stack', 'Status', 'Health', 'Sync', 'Backup', 'Commit', 'Changed'].map((title) => (
+          {['Stack', 'Status', 'Health', 'Sync', 'Backup', 'Commit', 'Since'].map((title) => (
             <th key={title} scope="col">
               {title}
             </th>
