@@ -33,11 +33,16 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   const settings = { apiVersion: 'windlass/v1', kind: 'Controller', notify };
   writeFileSync(join(fleet.dir, 'windlass.yaml'), JSON.stringify(settings));
 
+  fleet.push({});
+  const first = fleet.start('--poll', '1s');
+  let controller = first;
+
   /** Pushes a version that runs `program`, and waits until its deploy has ended with `outcome`. */
   async function deploy(stack: string, program: string, outcome: RegExp): Promise<void> {
     const app = { image: 'windlass-test/busybox:1', entrypoint: [program, '9999'], network_mode: 'none' };
     const compose = JSON.stringify({ services: { app: { ...app, stop_signal: 'SIGKILL' } } });
     const commit = fleet.push({ [`stacks/${stack}/compose.yaml`]: compose });
+    await controller.line(new RegExp(commit.slice(0, 7)));
     await until(
       async (): Promise<{ revision: string; outcome: string }[]> =>
         JSON.parse((await fleet.windlass('history', '-o', 'json')).out || '[]'),
@@ -51,13 +56,12 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   const waitForMessageAbout = (stack: string) =>
     until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
 
-  fleet.push({});
-  const first = fleet.start('--poll', '1s');
   await deploy(STACK, 'sleep', /succeeded/);
-  for (let failure = 1; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
+  await deploy(STACK, '/missing-1', /failed|rolled/);
   await waitForMessageAbout(STACK);
+  for (let failure = 2; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
   await first.kill('SIGTERM');
-  const second = fleet.start('--poll', '1s');
+  controller = fleet.start('--poll', '1s');
   for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
   await deploy(STACK, '/bin/sleep', /succeeded/);
   await until(
@@ -75,10 +79,10 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   ]);
   expect(titles.mail).toEqual(titles.ntfy);
 
-  await second.kill('SIGTERM');
+  await controller.kill('SIGTERM');
   const databases = readdirSync(fleet.state).filter((name) => name.startsWith('windlass.db'));
   const stored = databases.map((name) => readFileSync(join(fleet.state, name), 'latin1'));
-  const written = [...first.lines, ...second.lines, ...stored].join('\n');
+  const written = [...first.lines, ...controller.lines, ...stored].join('\n');
   expect([STACK, TOPIC, ntfy.token].filter((text) => written.includes(text))).toEqual([STACK]);
 }, 300_000);
 

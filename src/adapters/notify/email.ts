@@ -61,6 +61,8 @@ function buildMessage(notification: Notification, from: string) {
 
 function classifyError({ code, responseCode, response = '', message }: SmtpError, attempt: Attempt): SendResult {
   if (responseCode === undefined) {
+    if (message.includes('wrong version number'))
+      return { outcome: 'retry', detail: 'the port does not use TLS; for STARTTLS, write smtp:// instead of smtps://' };
     const help = /certificate/i.test(message) ? '; for a private CA, set `caFile`' : '';
     return { outcome: 'retry', detail: `the SMTP connection failed: ${attempt.quote(message)}${help}` };
   }

@@ -58,7 +58,7 @@ export const Receiver = Type.Object(
     levels: Type.Optional(
       Type.Array(oneOf(['info', 'warning', 'error'], { description: 'info, warning or error' }), {
         minItems: 1,
-        description: 'the levels to send',
+        description: 'the levels to send; default: all',
       }),
     ),
     stacks: Type.Optional(Type.Array(Type.String({ minLength: 1 }), { description: 'names or globs of stacks' })),
