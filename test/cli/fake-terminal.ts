@@ -74,6 +74,8 @@ export async function windlass(
     },
     hasNodes: async () => Object.keys(sim?.deps.settings.nodes ?? {}).length > 1,
     ...options.installation,
+    env: options.env ?? {},
+    connect: async (server) => (await import('../../src/bootstrap/remote.ts')).connectToServer(server),
     bundled: async () => options.bundled ?? {},
     ...(options.clone ? { clone: options.clone } : {}),
     connectForge: options.connectForge,

@@ -1,6 +1,8 @@
 // `POST /webhook` with the deliveries of each forge, on a real socket.
 import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
+import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createDeliveryVerifier } from '../../src/core/forge/webhook.ts';
@@ -121,8 +123,12 @@ describe('POST /webhook', () => {
 
   it('refuses other methods and oversized payloads', async () => {
     expect((await server.fetch('/webhook', { token: null })).status).toBe(405);
-    const body = 'x'.repeat(25 * 1024 * 1024 + 1);
-    expect(await post(github(body), body)).toBe(413);
+    const headers = { ...github(BODY), 'content-length': 25 * 1024 * 1024 + 1 };
+    const upload = request(`${server.url}/webhook`, { method: 'POST', headers }).on('error', () => {});
+    upload.flushHeaders();
+    const [response] = await once(upload, 'response');
+    upload.destroy();
+    expect(response.statusCode).toBe(413);
     expect(deliveries).toBe(0);
   });
 });
