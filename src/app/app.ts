@@ -9,6 +9,7 @@ import { drillStack } from './backups/drill.ts';
 import { listArchives, showArchive } from './backups/list.ts';
 import { pruneArchives, removeArchives } from './backups/remove.ts';
 import { fetchArchive, listReplicas, replicateArchives } from './backups/replicas.ts';
+import { listTimelines } from './backups/timeline.ts';
 import { exportArchiveFile, importArchiveFile } from './backups/transfer.ts';
 import { verifyArchives } from './backups/verify.ts';
 import { apply } from './deployments/apply.ts';
@@ -29,6 +30,7 @@ import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
+import type { reviewRequests } from './requests/review.ts';
 import { useLastFetch } from './serving/fetched-source.ts';
 import { createServingService } from './serving/serving.ts';
 import { listKnownStacks, resolveAddress, resolveRootAlias } from './stacks/address.ts';
@@ -126,6 +128,7 @@ export class App {
       create: expose(ctx, thenPublish(backUpStack)),
       createGroup: expose(ctx, thenPublish(backUpGroup, { force: true })),
       list: expose(ctx, listArchives),
+      timeline: expose(ctx, listTimelines),
       coverage: expose(ctx, listCoverage),
       show: exposeDetailed(ctx, showArchive),
       verify: expose(ctx, thenPublish(verifyArchives)),
@@ -138,7 +141,14 @@ export class App {
       export: expose(ctx, exportArchiveFile),
       import: expose(ctx, thenPublish(importArchiveFile, { force: true })),
     };
-    this.requests = { list: expose(ctx, listRequests), receipt: expose(ctx, getReceipt) };
+    this.requests = {
+      list: expose(ctx, listRequests),
+      receipt: expose(ctx, getReceipt),
+      // Loaded on first use, because it needs the signature libraries.
+      review: expose(ctx, async (...args: Parameters<typeof reviewRequests>) =>
+        (await import('./requests/review.ts')).reviewRequests(...args),
+      ),
+    };
     this.trust = {
       status: expose(ctx, getTrustStatus),
       checkTip: expose(ctx, findDeniedTip),

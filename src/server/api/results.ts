@@ -3,6 +3,7 @@
 import type { App } from '../../app/app.ts';
 import type { StackCoverage } from '../../app/backups/coverage.ts';
 import type { ArchiveDescription, ArchiveSummary } from '../../app/backups/list.ts';
+import type { BackupTimelines } from '../../app/backups/timeline.ts';
 import type { DiffResult } from '../../app/deployments/diff.ts';
 import type { PlanResult } from '../../app/deployments/plan-result.ts';
 import type { ReconcileNowResult } from '../../app/deployments/reconcile.ts';
@@ -10,6 +11,7 @@ import type { PhaseActions } from '../../app/hooks/sequences.ts';
 import type { NodeStatus } from '../../app/nodes/list.ts';
 import type { ArchiveDetailsJson, DiffDetailsJson, PlanDetailsJson } from '../../app/remote/details.ts';
 import type { RequestView } from '../../app/requests/list.ts';
+import type { RequestReviews } from '../../app/requests/review.ts';
 import type { StackStatus } from '../../app/stacks/details.ts';
 import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
 import type { ContainerLogLine } from '../../app/stacks/logs.ts';
@@ -51,8 +53,10 @@ export interface ApiResults {
   listBackups: readonly ArchiveSummary[];
   listCoverage: readonly StackCoverage[];
   listReplicas: ResultOf<App['backups']['replicas']>;
+  listBackupTimelines: BackupTimelines;
   getBackup: ArchiveDescription;
   listRequests: readonly RequestView[];
+  reviewRequests: RequestReviews;
   getRequest: RequestView;
   listEvents: readonly StackEvent[];
   /** It has only a stream. */

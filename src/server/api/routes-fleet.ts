@@ -62,6 +62,18 @@ export const FLEET_ROUTES: readonly Route[] = [
     },
   }),
   defineRoute({
+    id: 'listBackupTimelines',
+    method: 'GET',
+    path: '/backups/timeline',
+    summary: "List each stack's recent archives, failed backups and drills",
+    query: { stack: text('Only this stack, which may no longer exist, with a longer timeline.') },
+    cost: 'inspect',
+    async handle({ app, query, resolveAddress }) {
+      const [stack] = query.stack === undefined ? [] : await resolveAddress(query.stack, { alsoIn: 'archives' });
+      return app.backups.timeline({ stack });
+    },
+  }),
+  defineRoute({
     id: 'listReplicas',
     method: 'GET',
     path: '/backups/replicas',
@@ -86,6 +98,15 @@ export const FLEET_ROUTES: readonly Route[] = [
     summary: 'List the requests, like `windlass requests`',
     cost: 'inspect',
     handle: ({ app }) => app.requests.list(),
+  }),
+  defineRoute({
+    id: 'reviewRequests',
+    method: 'GET',
+    path: '/request-reviews',
+    summary: 'Describe requests as their pull request comments do, including those that are not merged yet',
+    query: { id: text('Only the request with this ID.') },
+    cost: 'inspect',
+    handle: ({ app, query, call }) => app.requests.review(query, call),
   }),
   defineRoute({
     id: 'getRequest',
