@@ -8,8 +8,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
 /** A controller that runs from the sources serves this folder. */
 export const BUILD_FOLDER = join(ROOT, 'dist/dashboard');
 
+/** Does nothing if the build is newer than its sources. */
 export async function buildDashboard(): Promise<void> {
-  const args = [join(ROOT, 'node_modules/vite/bin/vite.js'), 'build', '--config', 'dashboard/vite.config.ts'];
-  // Vitest sets NODE_ENV to "test", with which Vite would bundle React's development build.
-  await promisify(execFile)(process.execPath, args, { cwd: ROOT, env: { ...process.env, NODE_ENV: 'production' } });
+  await promisify(execFile)(process.execPath, [join(ROOT, 'scripts/build-dashboard.mjs')], { cwd: ROOT });
 }

@@ -1,8 +1,10 @@
 // The dashboard in Chromium, against a real controller. The suites share one file because they share that controller.
 import { expect, it } from 'vitest';
 import { setUpDashboard } from '../browser/dashboard.ts';
+import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
 import { describeOverview } from './dashboard/overview.ts';
+import { describeRequests } from './dashboard/requests.ts';
 
 const ui = setUpDashboard();
 
@@ -13,5 +15,7 @@ it('loads nothing from other hosts and is accessible before signing in', async (
   await ui.checkLayout(page, 'signed-out');
 });
 
+describeBackups(ui);
+describeRequests(ui);
 describeOverview(ui);
 describeFrame(ui);
