@@ -25,7 +25,7 @@ export interface SharedServices {
   };
   readonly hooks: Pick<App['hooks'], 'show' | 'graph' | 'logs'>;
   readonly backups: Pick<App['backups'], 'create' | 'list' | 'coverage' | 'show' | 'replicas'>;
-  readonly requests: App['requests'];
+  readonly requests: Pick<App['requests'], 'list' | 'receipt'>;
   readonly trust: Pick<App['trust'], 'checkTip'>;
   readonly nodes: Pick<App['nodes'], 'list'>;
   readonly system: Pick<App['system'], 'nowMs'> & { controller(): Promise<object | null> };

@@ -46,8 +46,20 @@ export function describeBackups(ui: Dashboard): void {
       await page.getByRole('button', { name: 'Copy the command' }).press('Enter');
       await page.getByRole('button', { name: 'Copied' }).waitFor();
       const command = await page.evaluate<string>('navigator.clipboard.readText()');
-      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' }).trimEnd().split('\n');
-      expect(words).toEqual(['windlass', 'request', 'restore', db, '--archive', archive?.id, '--reason', reason, '--pr']);
+      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
+        .trimEnd()
+        .split('\n');
+      expect(words).toEqual([
+        'windlass',
+        'request',
+        'restore',
+        db,
+        '--archive',
+        archive?.id,
+        '--reason',
+        reason,
+        '--pr',
+      ]);
       await findPanel(page, 'Details').getByText('Replicas').waitFor();
       await ui.checkLayout(page, 'archive');
       await page.setViewportSize({ width: 375, height: 740 });
@@ -59,7 +71,14 @@ export function describeBackups(ui: Dashboard): void {
       const prepare = (page: Page) =>
         page.route('**/backups/timeline?*', async (route) => {
           const { stacks } = (await (await route.fetch()).json()) as BackupTimelines;
-          const status = { state: 'overdue', overdueSinceMs: 1, schedule: '0 3 * * *', nextMs: null, last: null, failing: null };
+          const status = {
+            state: 'overdue',
+            overdueSinceMs: 1,
+            schedule: '0 3 * * *',
+            nextMs: null,
+            last: null,
+            failing: null,
+          };
           const fault = { code: 'STORE_UNREACHABLE', message: 'the store does not answer', help: 'check it' };
           await route.fulfill({ json: { stacks: [{ ...stacks[0], status }], otherArchives: [], fault } });
         });

@@ -9,7 +9,9 @@ import type { Dashboard } from '../../browser/dashboard.ts';
 import { MARKUP, REQUESTS } from '../../browser/sample-fleet.ts';
 
 const withReviews = (change: (reviews: RequestReviews) => RequestReviews) => (page: Page) =>
-  page.route('**/request-reviews', async (route) => route.fulfill({ json: change(await (await route.fetch()).json()) }));
+  page.route('**/request-reviews', async (route) =>
+    route.fulfill({ json: change(await (await route.fetch()).json()) }),
+  );
 
 export function describeRequests(ui: Dashboard): void {
   describe('the requests page', () => {
@@ -34,7 +36,10 @@ export function describeRequests(ui: Dashboard): void {
 
     it('shows the outcome of a finished request', async () => {
       const page = await ui.open('/requests', { token: 'readOnly', theme: 'dark' });
-      await page.getByRole('region', { name: 'Finished' }).getByRole('link', { name: REQUESTS.succeeded }).press('Enter');
+      await page
+        .getByRole('region', { name: 'Finished' })
+        .getByRole('link', { name: REQUESTS.succeeded })
+        .press('Enter');
       const card = page.getByRole('article', { name: REQUESTS.succeeded });
       await card.getByRole('heading', { name: 'What was lost' }).waitFor();
       expect(await card.textContent()).toContain(`restored ${ui.sample.names.shop} from archive`);
