@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { createCertificate, FAILURE, send, writeTemporary } from '../adapters/notify/fixture.ts';
 import { Fleet, until } from '../e2e/fleet.ts';
 import { type Ntfy, startNtfy, startSmtpSink } from '../notification-servers.ts';
@@ -38,16 +39,17 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   let controller = first;
 
   /** Pushes a version that runs `program`, and waits until its deploy has ended with `outcome`. */
-  async function deploy(stack: string, program: string, outcome: RegExp): Promise<void> {
+  async function deploy(stack: string, program: string, outcome: 'succeeded' | 'failed'): Promise<void> {
     const app = { image: 'windlass-test/busybox:1', entrypoint: [program, '9999'], network_mode: 'none' };
     const compose = JSON.stringify({ services: { app: { ...app, stop_signal: 'SIGKILL' } } });
     const commit = fleet.push({ [`stacks/${stack}/compose.yaml`]: compose });
     await controller.line(new RegExp(commit.slice(0, 7)));
+    // Polling `windlass history` instead would take more CPU time than the deploys.
+    const store = openStore({ directory: fleet.state });
     await until(
-      async (): Promise<{ revision: string; outcome: string }[]> =>
-        JSON.parse((await fleet.windlass('history', '-o', 'json')).out || '[]'),
-      (runs) => Array.isArray(runs) && runs.some((run) => run.revision === commit && outcome.test(run.outcome)),
-    );
+      () => store.runs({ stack, limit: 10 }),
+      (runs) => runs.some((run) => run.revision === commit && run.outcome === outcome),
+    ).finally(() => store.close());
   }
   const listTitles = async () => ({
     ntfy: (await ntfy.list(TOPIC)).map(({ title }) => title),
@@ -56,21 +58,21 @@ it('sends one failure and one recovery for a stack that fails ten times, across 
   const waitForMessageAbout = (stack: string) =>
     until(listTitles, (titles) => Object.values(titles).every((list) => list.some((title) => title.includes(stack))));
 
-  await deploy(STACK, 'sleep', /succeeded/);
-  await deploy(STACK, '/missing-1', /failed|rolled/);
+  await deploy(STACK, 'sleep', 'succeeded');
+  await deploy(STACK, '/missing-1', 'failed');
   await waitForMessageAbout(STACK);
-  for (let failure = 2; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
+  for (let failure = 2; failure <= 5; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
   await first.kill('SIGTERM');
   controller = fleet.start('--poll', '1s');
-  for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, /failed|rolled/);
-  await deploy(STACK, '/bin/sleep', /succeeded/);
+  for (let failure = 6; failure <= 10; failure += 1) await deploy(STACK, `/missing-${failure}`, 'failed');
+  await deploy(STACK, '/bin/sleep', 'succeeded');
   await until(
     () => ntfy.list(TOPIC),
     (messages) => messages.some(({ tags }) => tags.includes('white_check_mark')),
   );
 
   // A receiver gets its messages in order, so nothing about the stack can follow the marker's failure.
-  await deploy(MARKER, '/missing', /failed|rolled/);
+  await deploy(MARKER, '/missing', 'failed');
   const titles = await waitForMessageAbout(MARKER);
   expect(await ntfy.list(TOPIC)).toMatchObject([
     { title: expect.stringContaining(STACK), tags: ['rotating_light'], priority: 4 },
