@@ -1,0 +1,64 @@
+// Collects the values of the metrics from the stored state and the running controller. It contacts no node or store.
+import type { ControllerActivity } from '../../controller/activity.ts';
+import { FLEET } from '../../controller/fleet-status.ts';
+import { isTerminal, REQUEST_STATES } from '../../core/request/lifecycle.ts';
+import { isPseudoStack } from '../../core/state/stack-id.ts';
+import type { Condition } from '../../core/status/condition.ts';
+import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { listStacks } from '../stacks/status.ts';
+import { runningControllers } from './running-controller.ts';
+
+export interface StackMetrics {
+  readonly stack: string;
+  readonly node: string;
+  readonly conditions: readonly Pick<Condition, 'type' | 'status' | 'reason'>[];
+  /** Whether a hold applies to the whole stack. */
+  readonly isHeld: boolean;
+  readonly backup: { readonly state: BackupStatus['state']; readonly ageMs: number | null } | null;
+  /** `ageMs` is that of the last drill that passed. */
+  readonly drill: { readonly hasFailed: boolean; readonly ageMs: number | null } | null;
+}
+
+export interface Metrics {
+  /** Null until the controller is ready, because it has not yet tried to reach the source and the nodes. */
+  readonly activity: ControllerActivity | null;
+  readonly isCommitRefused: boolean;
+  readonly stacks: readonly StackMetrics[];
+  /** The number of requests in each state that is not final. */
+  readonly pendingRequests: Readonly<Record<string, number>>;
+}
+
+export function collectMetrics(ctx: OperationContext): Metrics {
+  const { state, store, clock, trust } = ctx.deps;
+  const getAgeMs = (record: { readonly atMs: number } | null): number | null =>
+    record && Math.max(0, clock.nowMs() - record.atMs);
+  const running = runningControllers.get(ctx);
+  const requests = trust?.ledger?.snapshots() ?? [];
+  const lastDrills = state.stack.lastDrills.entries();
+  return {
+    activity: running?.isReady ? running.controller.getActivity() : null,
+    isCommitRefused: store.conditions(FLEET).some(({ reason }) => ['NotVerified', 'HistoryRewritten'].includes(reason)),
+    stacks: listStacks(ctx)
+      .filter(({ name }) => !isPseudoStack(name))
+      .map(({ name, node, conditions, holds, backup }) => {
+        const drill = lastDrills.get(name);
+        return {
+          stack: name,
+          node,
+          conditions: conditions.map(({ type, status, reason }) => ({ type, status, reason })),
+          isHeld: holds.some(({ service }) => service === ''),
+          backup: backup ? { state: backup.state, ageMs: getAgeMs(backup.last) } : null,
+          drill: drill
+            ? { hasFailed: drill.outcome === 'failed', ageMs: getAgeMs(state.stack.lastPassedDrills.get(name)) }
+            : null,
+        };
+      }),
+    pendingRequests: Object.fromEntries(
+      REQUEST_STATES.filter((name) => !isTerminal(name)).map((name) => [
+        name,
+        requests.filter((request) => request.state === name).length,
+      ]),
+    ),
+  };
+}
