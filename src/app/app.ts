@@ -51,8 +51,9 @@ import { waitForStack } from './stacks/wait.ts';
 import { findController } from './system/controller-link.ts';
 import { runDoctor } from './system/doctor/doctor.ts';
 import { listLocks, unlockStack } from './system/locks.ts';
+import { collectMetrics } from './system/metrics.ts';
 import { requireNoController, runController, runControllerOnce } from './system/run-controller.ts';
-import { isControllerReady } from './system/running-controller.ts';
+import { isControllerReady, watchTimings } from './system/running-controller.ts';
 import { testReceivers } from './system/test-receivers.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
@@ -171,6 +172,8 @@ export class App {
       inspectHost: exposeUnredacted(ctx, inspectHost),
       controller: expose(ctx, findController),
       isControllerReady: (): boolean => isControllerReady(ctx),
+      metrics: expose(ctx, collectMetrics),
+      watchTimings: watchTimings.bind(null, ctx),
       requireNoController: expose(ctx, requireNoController),
       runController: expose(ctx, runController),
       runControllerOnce: expose(ctx, runControllerOnce),

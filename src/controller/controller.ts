@@ -12,12 +12,14 @@ import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { fenceDependencies } from '../operations/fenced-ports.ts';
 import { closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
+import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { ControllerLease } from '../state/controller-lease.ts';
 import { runUnderOnly } from '../state/lease-scope.ts';
 import { isLocked } from '../state/leases.ts';
 import { ActiveDeploys } from './active-deploys.ts';
 import { ActiveRevision } from './active-revision.ts';
+import type { ControllerActivity, WorkTiming } from './activity.ts';
 import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
@@ -52,6 +54,7 @@ export interface ControllerOptions {
   /** Returns the observer that logs the progress of a stack's deploy. */
   readonly progress?: (stack: string) => Observer;
   readonly log: Log;
+  readonly onTiming?: (timing: WorkTiming) => void;
 }
 
 /** The most stacks of a node reconciled at once, including waiting ones. Only `concurrency` of them change its engine. */
@@ -117,6 +120,7 @@ export class Controller {
       nodes: { isReachable, hasOutage: (node) => this.#nodes.hasOutage(node) },
       stop,
       abort: this.#abort.signal,
+      onTiming: options.onTiming,
     };
     this.#scope = scope;
 
@@ -323,10 +327,23 @@ export class Controller {
     return runUnderOnly(this.#lease, () => this.#nodes.resync(trigger));
   }
 
+  getActivity(): ControllerActivity {
+    const { ctx, queue, revision } = this.#scope;
+    const nodes = listNodesInUse(ctx, revision.snapshot?.fleet);
+    return {
+      ...queue.count(),
+      isSourceReachable: this.#source.isReachable,
+      nodes: nodes.map((node) => ({ node, isReachable: this.#nodes.isReachable(node) })),
+    };
+  }
+
   async #processStack(stack: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {
     // The stack is requeued when its recovery ends.
     if (this.#nodes.isRecovering(stack)) return { kind: 'done' };
+    const { deps, onTiming } = this.#scope;
+    const startedAtMs = deps.clock.nowMs();
     const result = await this.#nodes.reconcile(stack, triggers);
+    onTiming?.({ kind: 'reconcile', node: getNodeName(stack), durationMs: deps.clock.nowMs() - startedAtMs });
     const { snapshot } = this.#scope.revision;
     if (snapshot && this.#nodes.isStackReachable(stack)) await this.#backups.runIfDue(snapshot, stack);
     return result;

@@ -127,6 +127,10 @@ export class Queue {
     return (this.#endedAt.get(key) ?? 0) > mark;
   }
 
+  count(): { readonly queued: number; readonly running: number } {
+    return { queued: this.#dirty.size, running: this.#processing.size };
+  }
+
   isQueued(key: string): boolean {
     return this.#dirty.has(key);
   }

@@ -52,12 +52,15 @@ export class Resync {
       this.#pendingResync = trigger;
       return this.#resyncing;
     }
+    const { deps, node, onTiming } = this.#scope;
     this.#resyncing = (async () => {
       let nextTrigger: string | null = trigger;
       try {
         while (nextTrigger !== null && !this.#scope.stop.aborted) {
           this.#pendingResync = null;
+          const startedAtMs = deps.clock.nowMs();
           await this.#resyncOnce(nextTrigger);
+          onTiming?.({ kind: 'resync', node, durationMs: deps.clock.nowMs() - startedAtMs });
           nextTrigger = this.#pendingResync;
         }
       } catch (error) {

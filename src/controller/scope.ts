@@ -2,6 +2,7 @@
 import type { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { ActiveRevision } from './active-revision.ts';
+import type { WorkTiming } from './activity.ts';
 import type { Queue } from './queue.ts';
 import type { Reporter } from './reporter.ts';
 
@@ -26,6 +27,7 @@ export interface ControllerScope {
   readonly stop: AbortSignal;
   /** Aborted by a second signal. It also cancels the running steps. */
   readonly abort: AbortSignal;
+  readonly onTiming?: ((timing: WorkTiming) => void) | undefined;
 }
 
 /** The scope of one node's parts. Its `deps` and `ctx` act on that node. */

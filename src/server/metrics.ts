@@ -34,7 +34,11 @@ const defineStackGauge = (
 const toSeconds = (ms: number | null = null): number | null => (ms === null ? null : ms / 1_000);
 
 const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
-  build_info: { help: 'The version of Windlass.', labelNames: ['version'], read: (_, { version }) => [[1, { version }]] },
+  build_info: {
+    help: 'The version of Windlass.',
+    labelNames: ['version'],
+    read: (_, { version }) => [[1, { version }]],
+  },
   ready: { help: 'Whether the controller has finished starting.', read: ({ activity }) => [[activity !== null]] },
   queue_depth: { help: 'Stacks that wait for a reconcile.', read: ({ activity }) => [[activity?.queued ?? 0]] },
   reconciles_running: { help: 'Stacks that are being reconciled.', read: ({ activity }) => [[activity?.running ?? 0]] },
@@ -75,6 +79,11 @@ const GAUGES: Readonly<Record<string, GaugeDefinition>> = {
     labelNames: ['state'],
     read: ({ pendingRequests }) => Object.entries(pendingRequests).map(([state, count]) => [count, { state }]),
   },
+  notifications_undelivered: {
+    help: 'Notifications that wait for delivery.',
+    labelNames: ['receiver'],
+    read: ({ receivers }) => receivers.map(({ name, queued }) => [queued, { receiver: name }]),
+  },
   resident_memory_bytes: { help: "The controller's resident memory.", read: () => [[process.memoryUsage.rss()]] },
 };
 
@@ -91,7 +100,9 @@ export function mountMetrics(router: Router, context: ServerContext): void {
     reconcile: createHistogram('reconcile', 'Time to reconcile one stack, including its deploy.'),
     resync: createHistogram('resync', 'Time to compare all stacks of a node with git.'),
   };
-  context.app.system.watchTimings(({ kind, node, durationMs }) => histograms[kind].observe({ node }, durationMs / 1_000));
+  context.app.system.watchTimings(({ kind, node, durationMs }) =>
+    histograms[kind].observe({ node }, durationMs / 1_000),
+  );
 
   const render = (metrics: Metrics): Promise<string> => {
     // Each scrape has its own gauges, so the series of a removed stack vanish.

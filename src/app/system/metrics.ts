@@ -6,6 +6,7 @@ import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { listReceiverStatuses } from '../../operations/notify/receiver-status.ts';
 import { listStacks } from '../stacks/status.ts';
 import { runningControllers } from './running-controller.ts';
 
@@ -27,6 +28,7 @@ export interface Metrics {
   readonly stacks: readonly StackMetrics[];
   /** The number of requests in each state that is not final. */
   readonly pendingRequests: Readonly<Record<string, number>>;
+  readonly receivers: readonly { readonly name: string; readonly queued: number }[];
 }
 
 export function collectMetrics(ctx: OperationContext): Metrics {
@@ -54,6 +56,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
             : null,
         };
       }),
+    receivers: listReceiverStatuses(ctx.deps).map(({ name, queued }) => ({ name, queued })),
     pendingRequests: Object.fromEntries(
       REQUEST_STATES.filter((name) => !isTerminal(name)).map((name) => [
         name,

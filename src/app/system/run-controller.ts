@@ -10,7 +10,7 @@ import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { StreamCall } from '../call.ts';
 import { findController } from './controller-link.ts';
-import { runningControllers } from './running-controller.ts';
+import { reportTiming, runningControllers } from './running-controller.ts';
 import { getWebhookInbox } from './webhook-inbox.ts';
 
 export type { PassProblem };
@@ -103,6 +103,7 @@ function createController(ctx: OperationContext, input: ControllerInput, log: Lo
     ...input,
     webhooks: getWebhookInbox(ctx),
     log,
+    onTiming: (timing) => reportTiming(ctx, timing),
     // Log the progress of hook steps, because they can take a long time.
     progress: (stack) => ({
       onNote: (_phase, _target, step, _slot, line) => {

@@ -1,4 +1,5 @@
 // Gives the services access to the controller that runs in their own process.
+import type { WorkTiming } from '../../controller/activity.ts';
 import type { Controller } from '../../controller/controller.ts';
 import type { OperationContext } from '../../operations/context.ts';
 
@@ -12,3 +13,15 @@ export interface RunningController {
 export const runningControllers = new WeakMap<OperationContext, RunningController>();
 
 export const isControllerReady = (ctx: OperationContext): boolean => runningControllers.get(ctx)?.isReady ?? false;
+
+const timingListeners = new WeakMap<OperationContext, (timing: WorkTiming) => void>();
+
+/** Replaces the previous listener. It may be set before the controller starts. */
+export function watchTimings(ctx: OperationContext, listener: (timing: WorkTiming) => void): void {
+  timingListeners.set(ctx, listener);
+}
+
+/** A clock that is set back would give a negative duration. */
+export function reportTiming(ctx: OperationContext, timing: WorkTiming): void {
+  timingListeners.get(ctx)?.({ ...timing, durationMs: Math.max(0, timing.durationMs) });
+}
