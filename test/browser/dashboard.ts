@@ -40,7 +40,7 @@ export function setUpDashboard(): Dashboard {
 
   beforeAll(async () => {
     await buildDashboard();
-    sample = attachTo ? new SampleFleet(attachTo) : await SampleFleet.create(`wlt-ui${process.pid % 1000}-`);
+    sample = attachTo ? new SampleFleet(attachTo) : await SampleFleet.create(`wlt-ui${process.pid % 10_000}-`);
     if (!attachTo) await sample.populate();
     browser = await launchBrowser();
   }, 600_000);
@@ -50,6 +50,8 @@ export function setUpDashboard(): Dashboard {
     for (const { page, problems } of opened.splice(0)) {
       found.push(...problems);
       if (!page.isClosed() && (await page.locator('[data-injected]').count()) > 0) found.push('markup became HTML');
+      // A handler that still waits for the controller would otherwise fail the run with an unhandled error.
+      if (!page.isClosed()) await page.unrouteAll({ behavior: 'ignoreErrors' });
       await page.context().close();
     }
     expect(found).toEqual([]);

@@ -50,8 +50,13 @@ export class SampleFleet {
 
   /** Creates the folder. `populate` then starts the controller and deploys the fleet. */
   static async create(prefix: string, markup = MARKUP): Promise<SampleFleet> {
-    const folder = mkdtempSync(join(tmpdir(), 'wlt-sample-'));
     const names = Object.fromEntries(STACKS.map((role) => [role, prefix + role])) as StackNames;
+    // The sample would take over such a project, and later remove it with its data.
+    const format = ['--format', `{{.Label "${PROJECT_LABEL}"}}`];
+    const existing = `${docker('ps', '-a', ...format)}\n${docker('volume', 'ls', ...format)}`.split('\n');
+    const taken = Object.values(names).find((name) => existing.includes(name));
+    if (taken) throw new Error(`the engine already has a Compose project named ${taken}`);
+    const folder = mkdtempSync(join(tmpdir(), 'wlt-sample-'));
     const facts: SampleFacts = { port: await findFreePort(), names, markup };
     writeFileSync(join(folder, 'sample.json'), JSON.stringify(facts));
     for (const file of ['operator-token', 'read-only-token'])

@@ -82,14 +82,11 @@ function Details({ archive: { id, signedBy, partial, manifest }, summary }: Deta
           It leaves out some data, which a restore cannot bring back.
         </Banner>
       )}
-      <div className="backup-columns" data-even>
+      <div className="backup-columns">
         <Stack gap="md" miw={0}>
           <Panel title="Details">
             <Facts facts={facts} />
           </Panel>
-          <RestorePanel archive={id} target={target} />
-        </Stack>
-        <Stack gap="md" miw={0}>
           {isOfStack ? (
             <Contents manifest={manifest} />
           ) : (
@@ -105,6 +102,7 @@ function Details({ archive: { id, signedBy, partial, manifest }, summary }: Deta
             </Panel>
           )}
         </Stack>
+        <RestorePanel archive={id} target={target} />
       </div>
     </>
   );

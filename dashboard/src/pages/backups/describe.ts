@@ -44,7 +44,8 @@ export function rateProtection(
   if (latest && (latest.kind === 'damaged' || latest.damagedAtMs !== null)) return 'damaged';
   if (status?.state === 'overdue') return 'overdue';
   if (lastDrill?.outcome === 'failed') return 'drillFailed';
-  if (latest) return latest.partial ? 'partial' : 'ok';
+  const hasUncoveredMount = coverage?.mounts.some((mount) => mount.status === 'uncovered');
+  if (latest) return latest.partial || hasUncoveredMount ? 'partial' : 'ok';
   if (status?.state === 'pending') return 'pending';
   if (!hasArchiveList || !coverage || coverage.fault) return 'unknown';
   return coverage.mounts.some((mount) => mount.status !== 'excluded') ? 'missing' : 'stateless';

@@ -2,6 +2,7 @@
 import { Anchor, Button, Text } from '@mantine/core';
 import { Archive, FlaskConical, X } from 'lucide-react';
 import { useState } from 'react';
+import { Message } from '../../components/message.tsx';
 import { formatMoment, Moment } from '../../components/moment.tsx';
 import type { Entry } from './describe.ts';
 import { archiveHref } from './links.ts';
@@ -41,7 +42,7 @@ export function EntryList({ entries }: { readonly entries: readonly Entry[] }) {
                 <span>{entry.atMs !== null && <Moment ms={entry.atMs} />}</span>
               </div>
               <Text size="sm" c="dimmed">
-                {entry.detail}
+                <Message text={entry.detail} />
               </Text>
             </div>
           </li>

@@ -1,6 +1,7 @@
 // Lists writable mounts, and whether a backup holds them.
-import { Anchor, Group, Text } from '@mantine/core';
+import { Anchor, Box, Group, Text } from '@mantine/core';
 import type { MountCoverage } from '../../../../src/core/archive/coverage.ts';
+import { Message } from '../../components/message.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import type { Appearance } from '../../status/stack-status.ts';
 import { timelineHref } from './links.ts';
@@ -33,9 +34,11 @@ export function MountList({ mounts, limit }: { readonly mounts: readonly ListedM
         const { label, tone } = STATUSES[getStatus(mount)];
         return (
           <li key={`${stack} ${service} ${target}`}>
-            <Group justify="space-between" gap={6} align="flex-start">
+            <Group justify="space-between" gap={6} align="flex-start" wrap="nowrap">
               <span className="mono">{source}</span>
-              <StatusBadge tone={tone}>{label}</StatusBadge>
+              <Box flex="none">
+                <StatusBadge tone={tone}>{label}</StatusBadge>
+              </Box>
             </Group>
             <Text size="sm" c="dimmed">
               {stack && (
@@ -47,9 +50,13 @@ export function MountList({ mounts, limit }: { readonly mounts: readonly ListedM
                 </>
               )}
               {type.replace('-', ' ')} at {service}:{target}
-              {status !== 'captured' && detail && ` · ${detail}`}
+              {status === 'uncovered' && detail && ` · ${detail}`}
             </Text>
-            {help && <Text size="sm">Help: {help}</Text>}
+            {help && (
+              <Text size="sm">
+                Help: <Message text={help} />
+              </Text>
+            )}
           </li>
         );
       })}

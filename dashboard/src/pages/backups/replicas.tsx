@@ -40,7 +40,7 @@ function ReplicaItem({ name, lastMs, failing }: Replica) {
       <Group justify="space-between" gap={6}>
         <strong>{name}</strong>
         <StatusBadge tone={failing ? 'bad' : lastMs === null ? 'neutral' : 'good'}>
-          {failing ? 'Failing' : lastMs === null ? 'Not copied yet' : 'Replicating'}
+          {failing ? 'Failing' : lastMs === null ? 'Not copied yet' : 'Healthy'}
         </StatusBadge>
       </Group>
       {lastMs !== null && (

@@ -2,12 +2,14 @@
 import { Anchor, Group, Paper, Stack, Text, Title } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { RequestReview } from '../../../../src/app/requests/review.ts';
+import { oneLine } from '../../../../src/core/escape-text.ts';
 import { formatItemName } from '../../../../src/core/request/item-name.ts';
 import type { RequestedArchive } from '../../../../src/core/request/summary.ts';
 import { formatSize } from '../../../../src/core/size.ts';
 import { Banner } from '../../components/banner.tsx';
 import { CopyCommand } from '../../components/copy-command.tsx';
 import { type Fact, Facts } from '../../components/facts.tsx';
+import { Message } from '../../components/message.tsx';
 import { formatMoment, Moment } from '../../components/moment.tsx';
 import { Panel } from '../../components/page.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
@@ -43,7 +45,11 @@ export function RequestCard({ request, level }: Props & { readonly level: 2 | 3 
         {state !== 'awaitingApprovals' && (detail || help) && (
           <Banner tone={tone} title={request.isFinished ? 'Outcome' : reason}>
             {detail}
-            {help && <div>Help: {help}</div>}
+            {help && (
+              <div>
+                Help: <Message text={help} />
+              </div>
+            )}
           </Banner>
         )}
         {warnings.length > 0 && (
@@ -83,8 +89,8 @@ function listFacts(request: RequestReview): readonly Fact[] {
       </Anchor>,
     ],
     ['Pull request', pullRequest && <PullRequestLink key="pull" {...pullRequest} />],
-    ['Reason', justification],
-    ...fields,
+    // Anyone who can push wrote these, and invisible characters could make them read as something else.
+    ...[['Reason', justification] as const, ...fields].map(([name, value]): Fact => [name, oneLine(value)]),
     ...(archive ? listArchiveFacts(archive) : []),
     ['Expires', expires !== null && isOpen(request) && <Moment key="expires" ms={Date.parse(expires)} />],
   ];
@@ -191,7 +197,7 @@ function Losses({ request }: Props) {
             in {kind} <span className="mono">{name}</span>
             {node && ` on node ${node}`}
             {sizeBytesAtMost !== null &&
-              `, which ${isOpen(request) ? 'holds' : 'held'} up to ${formatSize(sizeBytesAtMost)}`}
+              `, which ${isOpen(request) ? 'holds' : 'held'} up to ${formatSize(sizeBytesAtMost).replace(' ', '\u00a0')}`}
           </div>
         </li>
       ))}
