@@ -18,8 +18,7 @@ try {
     await page.getByRole('table').getByText('HookFailed').waitFor();
     await page.getByRole('region', { name: 'Recent events' }).getByRole('listitem').first().waitFor();
     if (problems.length > 0) throw new Error(problems.join('\n'));
-    if ((await page.locator('body').innerText()).includes(sample.folder))
-      throw new Error('the page shows a path of this machine');
+    if ((await page.content()).includes(sample.folder)) throw new Error('the page shows a path of this machine');
     mkdirSync(dirname(FILE), { recursive: true });
     await page.screenshot({ path: FILE, caret: 'initial' });
   } finally {
