@@ -7,8 +7,9 @@ import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
+import { formatState } from '../src/core/status/format-condition.ts';
 import { OperationContext } from '../src/operations/context.ts';
-import { deploy } from '../src/operations/deploy/deploy.ts';
+import { buildAppliedRecord } from '../src/operations/deploy/steps/record.ts';
 import { startServer } from '../src/server/server.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import { SimWorld } from '../test/sim/docker/world.ts';
@@ -25,24 +26,18 @@ const opened = await openDependencies({
   source: { name: 'bench', url: repository, ref: 'main' },
   settleMs: 200,
   settleSamples: 2,
-  concurrency: 200,
 });
 const deps = { ...opened, engine: openSimContainerEngine(new SimWorld({ clock: opened.clock })) };
 
-// One deploy of the whole fleet is much faster than the controller's deploys of one stack each.
-const ctx = new OperationContext(deps);
-const snapshot = await ctx.reader.read(await deps.source.fetch());
-const names = [...snapshot.fleet.stacks.keys()];
-const evaluations = await ctx.revisions.evaluate(names, snapshot, await ctx.observer.observe('all'));
-const stacks = evaluations.filter((stack) => stack.kind === 'evaluated');
-const { failures } = await deploy({ ctx, stacks, layers: [names], trigger: 'bench' });
-if (failures.size > 0 || stacks.length < names.length) throw new Error('some stacks were not deployed');
+const never = new AbortController().signal;
+const names = await seedFleet(new OperationContext(deps));
 
 keepHeapSmall();
 const controller = new Controller({ deps, pollMs: null, intervalMs: 3_600_000, log: () => {} });
 await controller.start();
 await controller.resync('bench');
-const never = new AbortController().signal;
+const notReady = names.find((name) => formatState(deps.store.conditions(name)) !== 'Ready');
+if (notReady !== undefined) throw new Error(`${notReady} is not ready`);
 const token = { setting: 'WINDLASS_API_TOKEN', value: process.env['WINDLASS_API_TOKEN'] ?? '' };
 const { url } = await startServer({
   app: new App(deps),
@@ -55,6 +50,31 @@ const { url } = await startServer({
   stop: never,
   forceStop: never,
 });
+
+/** Creates the containers and the records of a deployed fleet. Deploying 1,000 stacks would take several minutes. */
+async function seedFleet(ctx: OperationContext): Promise<readonly string[]> {
+  const snapshot = await ctx.reader.read(await deps.source.fetch());
+  const declared = [...snapshot.fleet.stacks.keys()];
+  const evaluate = async () =>
+    (await ctx.revisions.evaluate(declared, snapshot, await ctx.observer.observe('all'))).filter(
+      (stack) => stack.kind === 'evaluated',
+    );
+  for (const { resolved } of await evaluate()) {
+    const { project, projectDir, services } = resolved.desired;
+    await deps.engine.up({
+      project,
+      projectDir,
+      model: await resolved.model(never),
+      services: services.map(({ name }) => name),
+      forceRecreate: false,
+      noRecreate: true,
+      signal: never,
+    });
+  }
+  for (const stack of await evaluate())
+    deps.store.putApplied(buildAppliedRecord({ ctx, deps }, stack, stack.health.roles));
+  return declared;
+}
 
 /** Passes run back to back, so their mean includes all the work that the server does between them. */
 async function timePasses({ durationMs, changes }: PassOrder): Promise<number> {

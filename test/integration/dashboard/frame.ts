@@ -41,6 +41,7 @@ export function describeFrame(ui: Dashboard): void {
       await page.getByRole('heading', { name: 'Page not found' }).waitFor();
       expect(await page.locator('html').getAttribute('data-mantine-color-scheme')).toBe('light');
 
+      await page.getByRole('status', { name: 'Connection' }).getByText('Live').waitFor();
       await page.keyboard.type(`/${proxy}`);
       expect(await page.getByRole('searchbox').inputValue()).toBe(proxy);
       await findRow(page, proxy).getByRole('link').press('Enter');

@@ -16,7 +16,11 @@ import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.
 import { finishImageRollback } from '../rollback.ts';
 import { settledKey } from './settle.ts';
 
-export function buildAppliedRecord(run: DeployRun, evaluated: EvaluatedStack, roles: Applied['roles']): Applied {
+export function buildAppliedRecord(
+  run: Pick<DeployRun, 'ctx' | 'deps'>,
+  evaluated: EvaluatedStack,
+  roles: Applied['roles'],
+): Applied {
   const { desired } = evaluated.resolved;
   const runtime = run.ctx.runtimeFor(evaluated.stack);
   const images = runtime.observeImages(evaluated);
