@@ -39,6 +39,14 @@ const isComputed = (node: ts.Node): boolean =>
   (ts.isTypeNode(node) || ts.isExpressionWithTypeArguments(node)) &&
   /^(\(?(keyof )?typeof |(Static|ReturnType|Awaited|ResultOf)<)/.test(node.getText());
 
+/** Codes are often selected from a table with a mapped type, which the generator takes for an object. */
+function isAliasOfLiterals(checker: ts.TypeChecker, node: ts.Node): boolean {
+  const { parent } = node;
+  if (node.pos < 0 || !ts.isTypeAliasDeclaration(parent) || parent.type !== node || parent.typeParameters) return false;
+  const type = checker.getTypeAtLocation(node);
+  return (type.isUnion() ? type.types : [type]).every((member) => member.isStringLiteral());
+}
+
 /** Loads no library besides TypeBox: no result uses their types, and they would take most of the time. */
 function createProgram(): ts.Program {
   const options: ts.CompilerOptions = {
@@ -92,7 +100,7 @@ export function deriveResultSchemas(): ResultSchemas {
   const config = { ...DEFAULT_CONFIG, additionalProperties: true, topRef: false, encodeRefs: false };
   const parser = createParser(program, config, (chain) =>
     chain.addNodeParser({
-      supportsNode: isComputed,
+      supportsNode: (node) => isComputed(node) || isAliasOfLiterals(checker, node),
       createType: (node) =>
         convertType(checker, checker.getTypeAtLocation(node), `${node.getSourceFile().fileName}:${node.pos}`),
     }),

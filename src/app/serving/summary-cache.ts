@@ -1,4 +1,4 @@
-// Keeps the redacted JSON of every stack's summary, so that many clients share one computation and hear only of changes.
+// Keeps the redacted JSON of every stack's summary, so that many clients share one computation and get only the changes.
 import { setImmediate } from 'node:timers/promises';
 import { redactJson } from '../../core/redact-json.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -6,8 +6,8 @@ import { getLatestEventSeq } from '../../state/event-bus.ts';
 import { leaseName } from '../../state/stack-lease.ts';
 import { listStackIds, summarizeStacks } from '../stacks/status.ts';
 
-/** Some changes leave no trace to watch: a hold expires, a backup becomes overdue, or another process verifies an archive. */
-const MAX_AGE_MS = 5_000;
+/** Some changes leave no trace to watch, for example when a backup becomes overdue. */
+const MAX_AGE_MS = 10_000;
 /** The controller gets a turn after this many summaries. */
 const BATCH_SIZE = 50;
 const MAX_EVENTS = 1_000;
@@ -23,6 +23,7 @@ interface Entry {
   /** The store returns the same objects until they change, so comparing their identity is enough. */
   readonly records: readonly unknown[];
   readonly atMs: number;
+  expiresAtMs: number;
 }
 
 export class SummaryCache {
@@ -30,6 +31,7 @@ export class SummaryCache {
   readonly #entries = new Map<string, Entry>();
   readonly #listeners = new Set<(changes: SummaryChanges) => void>();
   #eventSeq = 0;
+  #changeCounter = -1;
   #running: Promise<unknown> = Promise.resolve();
   /** The refresh that has not started yet. Later callers join it, so none gets a result from before its call. */
   #next: Promise<void> | null = null;
@@ -40,6 +42,10 @@ export class SummaryCache {
 
   /** Returns what `stacks.list` returns, as JSON text. */
   async listAsJson(node?: string): Promise<string> {
+    // A script that runs a command and then lists the stacks must see every effect of that command.
+    const counter = this.#ctx.deps.store.changeCounter();
+    if (counter !== this.#changeCounter) for (const entry of this.#entries.values()) entry.expiresAtMs = 0;
+    this.#changeCounter = counter;
     await this.refresh();
     return `[${listStackIds(this.#ctx, node)
       .flatMap((name) => this.#entries.get(name)?.json ?? [])
@@ -77,7 +83,8 @@ export class SummaryCache {
     const listRecords = (name: string) => [conditions.get(name), holds.get(name), applied.get(name), isLeased(name)];
     const outdated = names.filter((name) => {
       const entry = this.#entries.get(name);
-      if (!entry || Math.abs(nowMs - entry.atMs) >= MAX_AGE_MS || hasEvent(name) || isLeased(name)) return true;
+      if (!entry || nowMs < entry.atMs || nowMs >= entry.expiresAtMs) return true;
+      if (hasEvent(name) || isLeased(name)) return true;
       return listRecords(name).some((record, index) => record !== entry.records[index]);
     });
 
@@ -87,10 +94,14 @@ export class SummaryCache {
     try {
       for (let start = 0; start < outdated.length; start += BATCH_SIZE) {
         if (start > 0) await setImmediate();
-        for (const summary of summarizeStacks(this.#ctx, outdated.slice(start, start + BATCH_SIZE))) {
+        const summaries = summarizeStacks(this.#ctx, outdated.slice(start, start + BATCH_SIZE));
+        for (const [index, summary] of summaries.entries()) {
           const json = JSON.stringify(redactJson(summary, redact));
           if (json !== this.#entries.get(summary.name)?.json) changed.push(json);
-          this.#entries.set(summary.name, { json, records: listRecords(summary.name), atMs: nowMs });
+          // Different lifetimes spread the work over many refreshes, so that none delays a reconcile much.
+          const lifetimeMs = MAX_AGE_MS * (1 - index / BATCH_SIZE / 2);
+          const expiresAtMs = Math.min(nowMs + lifetimeMs, ...summary.holds.flatMap(({ untilMs }) => untilMs || []));
+          this.#entries.set(summary.name, { json, records: listRecords(summary.name), atMs: nowMs, expiresAtMs });
         }
       }
     } finally {

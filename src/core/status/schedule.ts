@@ -7,14 +7,21 @@ export interface ZonedSchedule {
   readonly timezone: string;
 }
 
-const expressions = new Map<string, Cron>();
+interface Expression {
+  readonly cron: Cron;
+  /** The latest results. No run lies between the two times of each, so `nextMs` also answers every time in between. */
+  readonly spans: { readonly afterMs: number; readonly nextMs: number }[];
+}
+
+const expressions = new Map<string, Expression>();
+const MAX_SPANS = 16;
 const MAX_EXPRESSIONS = 1_000;
 
-function parseSchedule(schedule: string, timezone: string): Cron {
+function parseSchedule(schedule: string, timezone: string): Expression {
   const key = `${timezone}\n${schedule}`;
   const cached = expressions.get(key);
   if (cached !== undefined) return cached;
-  const expression = new Cron(schedule.trim(), { timezone, paused: true, mode: '5-part' });
+  const expression = { cron: new Cron(schedule.trim(), { timezone, paused: true, mode: '5-part' }), spans: [] };
   if (expressions.size >= MAX_EXPRESSIONS) expressions.clear();
   expressions.set(key, expression);
   return expression;
@@ -31,7 +38,13 @@ export function validateSchedule(schedule: string, atMs = 0): string | null {
 
 /** Returns the first run after `afterMs`, or null. Throws for a schedule that `validateSchedule` cannot parse. */
 export function nextRunMs(schedule: string, afterMs: number, timezone = 'UTC'): number | null {
-  return parseSchedule(schedule, timezone).nextRun(new Date(afterMs))?.getTime() ?? null;
+  const { cron, spans } = parseSchedule(schedule, timezone);
+  const known = spans.find((span) => span.afterMs <= afterMs && afterMs < span.nextMs);
+  if (known) return known.nextMs;
+  const nextMs = cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+  // A zone with daylight saving time repeats an hour, in which the rule of the spans may not hold.
+  if (nextMs !== null && timezone === 'UTC' && spans.push({ afterMs, nextMs }) > MAX_SPANS) spans.shift();
+  return nextMs;
 }
 
 /**

@@ -52,7 +52,12 @@ class Api {
     const request = await this.#readRequest(route, http);
     if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
     const handle = async () => {
-      const result = await route.handle(request);
+      const result = await route.handle(request).catch(async (error: unknown) => {
+        // A mistyped node is an unknown stack. Only a known stack can be on a node that is missing from the settings.
+        if (error instanceof Fault && error.code === 'NODE_UNKNOWN' && request.stack !== '')
+          await this.#app.serving.requireStack(request.stack);
+        throw error;
+      });
       return result instanceof JsonText || result instanceof StreamReply
         ? result
         : new JsonText(JSON.stringify(result));

@@ -1,0 +1,131 @@
+// The operator's actions, next to a controller in the same process.
+import { expect, it, vi } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { createMovedHold, createUnrestoredHold } from '../../../src/operations/reconcile/request-holds.ts';
+import { withLeases } from '../../../src/operations/with-leases.ts';
+import { ROUTES } from '../../../src/server/api/routes.ts';
+import type { SimEnvironment } from '../../sim/sim-environment.ts';
+import { expectDocumentedResult } from './api-client.ts';
+import { compose, serveFleet } from './served-fleet.ts';
+
+const expectResult = (id: string, { status, body }: { status: number; body: unknown }): void => {
+  expect(status, JSON.stringify(body)).toBe(200);
+  expectDocumentedResult(ROUTES.find((route) => route.id === id)!, body);
+};
+
+async function advanceUntil(sim: SimEnvironment, isDone: () => boolean): Promise<void> {
+  while (!isDone()) await sim.run(sim.clock.sleep(100));
+}
+
+function pauseBackup(archives: { during: () => void | Promise<void> }) {
+  const started = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
+  archives.during = () => {
+    started.resolve();
+    return released.promise;
+  };
+  return { started: started.promise, release: released.resolve };
+}
+
+it('triggers the controller of its own process, and never deploys without one', async () => {
+  const { sim, server, post, listActions } = await serveFleet();
+  sim.source.push({ 'stacks/shop/compose.yaml': compose('labels: { v: "2" }') });
+  const deployed = sim.deps.store.applied('shop');
+  expect((await post('/reconcile')).status).toBe(503);
+  expect(sim.deps.store.applied('shop')).toEqual(deployed);
+
+  await server.startController();
+  await sim.run(sim.clock.sleep(1_000));
+  const commit = sim.source.push({ 'stacks/shop/compose.yaml': compose('labels: { v: "3" }') });
+  const reply = await post('/stacks/shop/reconcile');
+  expectResult('reconcileStack', reply);
+  expect(reply.body).toEqual({ by: 'controller', stacks: ['shop'] });
+  await advanceUntil(sim, () => sim.deps.store.applied('shop')?.revision === commit);
+  expect(listActions().map(({ stack, reason }) => `${stack} ${reason}`)).toEqual([
+    '@fleet ActionRequested',
+    '@fleet ActionFailed',
+    'shop ActionRequested',
+  ]);
+});
+
+it('suspends and resumes, and records the token', async () => {
+  const { sim, post, listActions } = await serveFleet();
+  const until = '2030-01-31T12:00:00Z';
+  expectResult('suspendStack', await post('/stacks/shop@local/suspend', { reason: 'maintenance', until }));
+  const hold = { kind: 'suspended', reason: 'maintenance', untilMs: Date.parse(until) };
+  expect(sim.deps.store.holds('shop')).toMatchObject([hold]);
+  const resumed = await post('/stacks/shop/resume');
+  expectResult('resumeStack', resumed);
+  expect(resumed.body).toMatchObject({ stack: 'shop', lifted: [hold] });
+  expect(listActions().map(({ message }) => message)).toEqual([
+    expect.stringMatching(/^suspend .* operator$/),
+    expect.stringMatching(/^resume .* operator$/),
+  ]);
+});
+
+it('changes nothing if the input is invalid or the action cannot be recorded', async () => {
+  const { sim, post } = await serveFleet();
+  const bodies = ['{', '[]', { reson: 'x' }, { reason: 1 }, { reason: 'x'.repeat(501) }, { until: '2020-01-01' }];
+  for (const body of bodies) expect((await post('/stacks/shop/suspend', body)).status, JSON.stringify(body)).toBe(400);
+  vi.spyOn(sim.deps.store, 'appendEvent').mockImplementation(() => {
+    throw new Fault('FILES_FAILED', 'the disk is full');
+  });
+  expect((await post('/stacks/shop/suspend')).body.error.code).toBe('FILES_FAILED');
+  expect(sim.deps.store.holds('shop')).toEqual([]);
+});
+
+it.each([createUnrestoredHold('restore-1', 'shop', 0), createMovedHold('store', '', 0)])(
+  'keeps a hold that protects data: $because',
+  async (hold) => {
+    const { sim, post } = await serveFleet();
+    sim.deps.store.putHold('shop', hold);
+    expect(await post('/stacks/shop/resume')).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
+    expect(sim.deps.store.holds('shop')).toEqual([hold]);
+  },
+);
+
+it('backs up, but not while this process works on the stack', async () => {
+  const { sim, post } = await serveFleet();
+  const locked = await withLeases(sim.deps, ['shop'], { signal: undefined }, () => post('/stacks/shop/backups'));
+  expect(locked).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
+  expectResult('backUpStack', await post('/stacks/shop/backups'));
+});
+
+it('finishes a backup whose client has left, and keeps the controller from deploying meanwhile', async () => {
+  const { sim, archives, server, post } = await serveFleet();
+  await server.startController();
+  await sim.run(sim.clock.sleep(5_000));
+  const { started, release } = pauseBackup(archives);
+  const client = new AbortController();
+  const request = server.fetch('/api/v1/stacks/shop/backups', { method: 'POST', signal: client.signal });
+  await sim.run(started);
+  client.abort();
+  await expect(request).rejects.toThrow();
+
+  const changed = compose('labels: { v: "2" }');
+  const commit = sim.source.push({ 'stacks/shop/compose.yaml': changed, 'stacks/wiki/compose.yaml': changed });
+  const isDeployed = (stack: string) => sim.deps.store.applied(stack)?.revision === commit;
+  await post('/reconcile');
+  await advanceUntil(sim, () => isDeployed('wiki'));
+  expect(isDeployed('shop')).toBe(false);
+  release();
+  await advanceUntil(sim, () => isDeployed('shop'));
+  expect(sim.deps.store.runs({ stack: 'shop' }).find(({ operation }) => operation === 'backup')).toMatchObject({
+    outcome: 'succeeded',
+    trigger: 'api:operator',
+  });
+});
+
+it('cancels a backup at shutdown, and waits until its services run again', async () => {
+  const { sim, archives, server } = await serveFleet();
+  const { started, release } = pauseBackup(archives);
+  const request = server.fetch('/api/v1/stacks/shop/backups', { method: 'POST' }).catch(() => null);
+  await sim.run(started);
+  const closed = server.close();
+  release();
+  await closed;
+  expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })).toMatchObject([{ outcome: 'cancelled' }]);
+  expect([...sim.world.engine.containers.values()].map(({ state }) => state)).toEqual(['running', 'running']);
+  expect(sim.deps.store.leases()).toEqual([]);
+  await request;
+});
