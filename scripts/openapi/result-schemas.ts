@@ -85,6 +85,7 @@ function convertType(checker: ts.TypeChecker, type: ts.Type, id: string, parents
   if (type.isUnion()) return new UnionType(type.types.map(convert)).normalize();
   const item = checker.isArrayLikeType(type) ? type.getNumberIndexType() : undefined;
   if (item) return new ArrayType(convert(item, 'item'));
+  if (type.getCallSignatures().length > 0) throw new Error(`an API result is not JSON: ${id} is a function`);
   const properties = type.getProperties().map((property) => {
     const isRequired = (property.flags & ts.SymbolFlags.Optional) === 0;
     return new ObjectProperty(property.name, convert(checker.getTypeOfSymbol(property), property.name), isRequired);

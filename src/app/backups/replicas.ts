@@ -20,8 +20,8 @@ export interface ReplicaRun {
 }
 
 /** Returns the stored status of each replica, without contacting it. */
-export function listReplicas(ctx: OperationContext): readonly ReplicaStatus[] {
-  return listReplicaStatuses(ctx.deps);
+export function listReplicas(ctx: OperationContext): readonly Omit<ReplicaStatus, 'has'>[] {
+  return listReplicaStatuses(ctx.deps).map(({ name, lastMs, failing }) => ({ name, lastMs, failing }));
 }
 
 export interface ReplicateInput {

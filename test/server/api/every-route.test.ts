@@ -109,7 +109,10 @@ it('guards, documents and redacts every route', async () => {
   };
   const fill = (path: string): string => path.replace(/[:{](\w+)\}?/g, (_, name: string) => samples[name] ?? name);
   const scan = (what: string, text: string): string => {
-    expect(forbidden.filter((secret) => text.includes(secret)), what).toEqual([]);
+    expect(
+      forbidden.filter((secret) => text.includes(secret)),
+      what,
+    ).toEqual([]);
     return text;
   };
   const start = async () => {
