@@ -1,14 +1,96 @@
-// The page of one stack.
+// The page of one stack: its status, the operator's actions, and one tab for each aspect.
+import { Anchor } from '@mantine/core';
+import { Activity, Archive, Boxes, FileDiff, History, Network, ScrollText, Workflow } from 'lucide-react';
+import { useEffect, useRef } from 'react';
+import type { StackStatus } from '../../../src/app/stacks/details.ts';
+import { ApiError, stackPath } from '../api/client.ts';
+import { useApi, useStacks } from '../api/queries.ts';
 import { Page } from '../components/page.tsx';
+import { EmptyState, QueryView } from '../components/states.tsx';
+import { StatusBadge } from '../components/status-badge.tsx';
+import { stackHref } from '../frame/location.ts';
+import { describeStack } from '../status/stack-status.ts';
+import { StackBackups } from './backups/stack-backups.tsx';
+import { ActionButtons, ActionOutcome, useStackActions } from './stack/actions.tsx';
+import { DependenciesTab } from './stack/dependencies-tab.tsx';
+import { DiffTab } from './stack/diff-tab.tsx';
+import { EventsTab } from './stack/events-tab.tsx';
+import { HistoryTab } from './stack/history-tab.tsx';
+import { HooksTab } from './stack/hooks-tab.tsx';
+import { LogsTab } from './stack/logs-tab.tsx';
+import { ServicesTab } from './stack/services-tab.tsx';
+import { StackSummary } from './stack/summary.tsx';
+import './stack/stack.css';
 
-export default function StackPage({
-  id,
-  tab,
-  item,
-}: {
-  readonly item: string | undefined;
+const TABS = [
+  { name: 'services', label: 'Services', Icon: Boxes, Content: ServicesTab },
+  { name: 'dependencies', label: 'Dependencies', Icon: Network, Content: DependenciesTab },
+  { name: 'diff', label: 'Diff', Icon: FileDiff, Content: DiffTab },
+  { name: 'history', label: 'History', Icon: History, Content: HistoryTab },
+  { name: 'hooks', label: 'Hooks', Icon: Workflow, Content: HooksTab },
+  { name: 'logs', label: 'Logs', Icon: ScrollText, Content: LogsTab },
+  { name: 'events', label: 'Events', Icon: Activity, Content: EventsTab },
+  { name: 'backups', label: 'Backups', Icon: Archive, Content: StackBackups },
+];
+
+interface Props {
   readonly id: string;
   readonly tab: string | undefined;
-}) {
-  return <Page title={id} description={item ?? tab} />;
+  /** The hook run, on the hooks tab. */
+  readonly item: string | undefined;
+}
+
+export default function StackPage({ id, tab = 'services', item }: Props) {
+  // Events name a stack by its ID, which the address may only abbreviate.
+  const query = useApi<StackStatus>(stackPath(id), { live: useStacks().data?.some(({ name }) => name === id) ? id : true });
+  const stack = query.data?.name ?? id;
+  const actions = useStackActions(stack);
+  if (query.error instanceof ApiError && query.error.code === 'NOT_FOUND')
+    return (
+      <Page title={id}>
+        <EmptyState title="There is no such stack">
+          <p>{query.error.message}</p>
+          <Anchor href="#/">Go to the stacks</Anchor>
+        </EmptyState>
+      </Page>
+    );
+  const state = query.data && describeStack(query.data);
+  const Content = TABS.find(({ name }) => name === tab)?.Content;
+  return (
+    <Page
+      title={stack}
+      badges={state && <StatusBadge tone={state.tone}>{state.label}</StatusBadge>}
+      actions={query.data && <ActionButtons status={query.data} actions={actions} />}
+    >
+      <ActionOutcome actions={actions} />
+      <QueryView query={query}>
+        {(status) => (
+          <>
+            <StackSummary status={status} />
+            <TabLinks stack={stack} current={tab} />
+            {Content ? <Content stack={stack} status={status} item={item} /> : <EmptyState title="There is no such tab" />}
+          </>
+        )}
+      </QueryView>
+    </Page>
+  );
+}
+
+function TabLinks({ stack, current }: { readonly stack: string; readonly current: string }) {
+  const nav = useRef<HTMLElement>(null);
+  // On a phone the row scrolls, and a link may have opened a tab that is out of view.
+  useEffect(() => {
+    const link = nav.current?.querySelector<HTMLElement>(`[data-tab="${CSS.escape(current)}"]`);
+    if (link) nav.current?.scrollTo({ left: link.offsetLeft - (nav.current.clientWidth - link.clientWidth) / 2 });
+  }, [current]);
+  return (
+    <nav ref={nav} className="stack-tabs" aria-label="Stack">
+      {TABS.map(({ name, label, Icon }) => (
+        <a key={name} href={stackHref(stack, name)} data-tab={name} aria-current={name === current ? 'page' : undefined}>
+          <Icon size={16} />
+          {label}
+        </a>
+      ))}
+    </nav>
+  );
 }

@@ -6,6 +6,7 @@ import type { Statechart } from '../../core/hook/chart.ts';
 import { compileHookChart, toStateName } from '../../core/hook/compile.ts';
 import { type ActionOutline, flattenOutline } from '../../core/hook/outline.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
+import { toHookRunId } from '../../core/hook/run-id.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
@@ -73,7 +74,7 @@ function findRuns({ deps }: OperationContext, stack: string): readonly FoundRun[
   const found = new Map<string, FoundRun>();
   const add = (record: HookRecord, operation: string, revision: string, journal: HookState | null): void => {
     const { phase, message, startedAtMs, endedAtMs } = record;
-    const id = `${phase}-${startedAtMs}`;
+    const id = toHookRunId(record);
     const outcome = record.outcome === 'running' && !isLocked(deps, stack) ? 'interrupted' : record.outcome;
     const summary = { id, phase, operation, revision, outcome, message, startedAtMs, endedAtMs };
     if (!found.has(id)) found.set(id, { summary, record, journal });

@@ -9,7 +9,7 @@ export function renderMermaid(chart: Statechart): string {
     for (const transition of state.invoke?.onDone ?? []) {
       if (transition.target === undefined) continue;
       const labels = edges.get(transition.target) ?? [];
-      edges.set(transition.target, [...labels, formatLabel(transition)]);
+      edges.set(transition.target, [...labels, formatTransition(transition)]);
     }
     for (const [target, labels] of edges) {
       const label = [...new Set(labels.filter((text) => text !== ''))].join(', ');
@@ -20,7 +20,7 @@ export function renderMermaid(chart: Statechart): string {
   return `${lines.join('\n')}\n`;
 }
 
-function formatLabel({ guard, actions }: ChartTransition): string {
+export function formatTransition({ guard, actions }: ChartTransition): string {
   const ending = actions?.find((action) => action.type === 'setEnding')?.params?.['as'];
   if (!guard) return ending ?? '';
   const { is, as } = guard.params ?? {};

@@ -1,0 +1,80 @@
+// A stack's deploys and other runs, with their outcomes, changes and hooks.
+import { Button } from '@mantine/core';
+import { History } from 'lucide-react';
+import { useState } from 'react';
+import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
+import type { RunRecord } from '../../../../src/core/status/event.ts';
+import { stackPath } from '../../api/client.ts';
+import { useApi } from '../../api/queries.ts';
+import { Panel } from '../../components/page.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { EmptyState, QueryView } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { stackHref } from '../../frame/location.ts';
+import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
+import { POLL_MS, type TabProps } from './queries.ts';
+
+const FIRST_PAGE = 25;
+/** The controller keeps no more runs of a stack. */
+const ALL = 200;
+
+export function HistoryTab({ stack }: TabProps) {
+  const [limit, setLimit] = useState(FIRST_PAGE);
+  const query = useApi<readonly RunRecord[]>(stackPath(stack, 'history'), { params: { limit }, live: stack, pollMs: POLL_MS });
+  return (
+    <QueryView query={query}>
+      {(runs) =>
+        runs.length === 0 ? (
+          <EmptyState icon={History} title="No runs yet">Deploys, backups and restores appear here.</EmptyState>
+        ) : (
+          <Panel title="History">
+            <ol className="row-list history" aria-label="Runs">
+              {runs.map((run) => <Run key={run.id} run={run} />)}
+            </ol>
+            {limit === FIRST_PAGE && runs.length === limit && (
+              <Button variant="default" size="xs" mt="sm" onClick={() => setLimit(ALL)}>Show older runs</Button>
+            )}
+          </Panel>
+        )
+      }
+    </QueryView>
+  );
+}
+
+function Run({ run }: { readonly run: RunRecord }) {
+  const { stack, operation, trigger, revision, startedAtMs, endedAtMs, outcome, message, changes, hooks = [] } = run;
+  return (
+    <li>
+      <span className="history-outcome"><OutcomeBadge outcome={outcome} /></span>
+      <div className="history-run">
+        <div className="history-title">
+          <b>{operation}</b>
+          {revision && <CommitId id={revision} />}
+          <span className="dimmed grow">trigger: {trigger}</span>
+          <span className="dimmed">
+            <RelativeTime ms={startedAtMs} />
+            {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
+          </span>
+        </div>
+        {message && <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>{message}</div>}
+        {changes.length > 0 && (
+          <ul className="plain-list dimmed">
+            {[...new Set(changes)].map((change) => <li key={change}>{change}</li>)}
+          </ul>
+        )}
+        {hooks.length > 0 && (
+          <div className="hook-links">
+            {hooks.map((hook) => {
+              const { tone, label } = describeOutcome(hook.outcome);
+              return (
+                <a key={toHookRunId(hook)} href={stackHref(stack, `hooks/${toHookRunId(hook)}`)}>
+                  <StatusBadge plain tone={tone}>{hook.phase}: {label.toLowerCase()}</StatusBadge>
+                </a>
+              );
+            })}
+          </div>
+        )}
+      </div>
+    </li>
+  );
+}

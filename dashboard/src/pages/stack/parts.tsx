@@ -1,0 +1,43 @@
+// Small pieces that the tabs of the stack page share.
+import { formatAge } from '../../../../src/core/status/format-condition.ts';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import type { Appearance } from '../../status/stack-status.ts';
+
+/** The outcomes of runs, hook phases and hook actions. */
+const OUTCOMES: Readonly<Record<string, Appearance>> = {
+  succeeded: { label: 'Succeeded', tone: 'good' },
+  done: { label: 'Done', tone: 'good' },
+  running: { label: 'Running', tone: 'busy' },
+  failed: { label: 'Failed', tone: 'bad' },
+  restoreFailed: { label: 'Restore failed', tone: 'bad' },
+  interrupted: { label: 'Interrupted', tone: 'warn' },
+  cancelled: { label: 'Cancelled', tone: 'warn' },
+  superseded: { label: 'Superseded', tone: 'paused' },
+  halted: { label: 'Halted', tone: 'paused' },
+  skipped: { label: 'Skipped', tone: 'paused' },
+  pending: { label: 'Pending', tone: 'neutral' },
+  unreached: { label: 'Not run', tone: 'neutral' },
+};
+
+export const describeOutcome = (outcome: string): Appearance => OUTCOMES[outcome] ?? { label: outcome, tone: 'neutral' };
+
+export function OutcomeBadge({ outcome }: { readonly outcome: string }) {
+  const { tone, label } = describeOutcome(outcome);
+  return <StatusBadge tone={tone}>{label}</StatusBadge>;
+}
+
+export const formatDuration = (ms: number): string => (ms < 10_000 ? `${(ms / 1_000).toFixed(1)}s` : formatAge(ms));
+
+export const CommitId = ({ id }: { readonly id: string }) => (
+  <span className="mono" title={id}>
+    {id.slice(0, 7)}
+  </span>
+);
+
+/** Shows the parts of a help text that are in backticks as code. */
+export function HelpText({ text }: { readonly text: string }) {
+  return text.split('`').map((part, index) =>
+    // biome-ignore lint/suspicious/noArrayIndexKey: the parts have no identity but their position
+    index % 2 === 1 ? <code key={index} className="inline-code">{part}</code> : part,
+  );
+}

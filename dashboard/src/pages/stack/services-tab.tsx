@@ -1,0 +1,121 @@
+// A stack's services with their containers or Swarm tasks, and its conditions.
+import { Anchor, Stack } from '@mantine/core';
+import { Boxes } from 'lucide-react';
+import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
+import type { PublishedPort } from '../../../../src/core/state/desired.ts';
+import { Banner } from '../../components/banner.tsx';
+import { Panel } from '../../components/page.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { EmptyState, QueryView } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { stackHref } from '../../frame/location.ts';
+import type { Appearance } from '../../status/stack-status.ts';
+import { HelpText } from './parts.tsx';
+import { type TabProps, useServices } from './queries.ts';
+
+function describeInstance({ state, health, exitCode, error }: ServiceInstance, isOneShot: boolean): Appearance {
+  if (state === 'running' && error === null)
+    return health === 'none'
+      ? { label: state, tone: 'good' }
+      : { label: health, tone: ({ healthy: 'good', starting: 'busy', unhealthy: 'bad' } as const)[health] };
+  if (state === 'complete' || (isOneShot && exitCode === 0)) return { label: 'completed', tone: 'good' };
+  if (state === 'exited') return { label: `exited (${exitCode ?? '?'})`, tone: exitCode === 0 ? 'paused' : 'bad' };
+  if (state === 'paused' || state === 'shutdown') return { label: state, tone: 'paused' };
+  return { label: state, tone: error !== null || state === 'restarting' || state === 'dead' ? 'bad' : 'busy' };
+}
+
+function describeService({ running, replicas, isOneShot, instances }: ServiceStatus): Appearance {
+  const states = instances.map((instance) => describeInstance(instance, isOneShot));
+  if (states.length > 0 && states.every(({ label }) => label === 'completed')) return { label: 'Completed', tone: 'good' };
+  if (replicas === 0 && running === 0) return { label: 'Scaled to 0', tone: 'neutral' };
+  const isWell = running >= replicas && states.every(({ tone }) => tone !== 'bad');
+  return { label: `${running}/${replicas} running`, tone: isWell ? 'good' : running === 0 ? 'bad' : 'warn' };
+}
+
+/** The engine lists a port once for IPv4 and once for IPv6. */
+const formatPorts = (ports: readonly PublishedPort[]): readonly string[] => [
+  ...new Set(
+    ports.map(({ hostIp, published, target, protocol }) => {
+      const host = ['', '0.0.0.0', '::'].includes(hostIp) ? '' : hostIp.includes(':') ? `[${hostIp}]:` : `${hostIp}:`;
+      return `${host}${published || 'any'} → ${target}/${protocol}`;
+    }),
+  ),
+];
+
+function ServiceCard({ stack, service, isObserved }: { readonly stack: string; readonly service: ServiceStatus; readonly isObserved: boolean }) {
+  const { name, image, instances, isOneShot } = service;
+  const { tone, label } = isObserved ? describeService(service) : ({ tone: 'neutral', label: 'Unknown' } as const);
+  const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
+  const ports = formatPorts(livePorts.length > 0 ? livePorts : service.ports);
+  return (
+    <Panel title={name} actions={<StatusBadge tone={tone}>{label}</StatusBadge>}>
+      <dl className="field-list">
+        <dt>Image</dt>
+        <dd className="mono">{image}</dd>
+        <dt>Ports</dt>
+        <dd>{ports.length === 0 ? <span className="dimmed">None published</span> : <span className="mono">{ports.join(', ')}</span>}</dd>
+      </dl>
+      {instances.length > 0 && (
+        <ul className="row-list instances" aria-label={`Containers of ${name}`}>
+          {instances.map((instance) => {
+            const state = describeInstance(instance, isOneShot);
+            return (
+              <li key={instance.id}>
+                <span className="mono grow">{instance.name}</span>
+                {instance.swarmNode && <span className="dimmed">on {instance.swarmNode}</span>}
+                {instance.createdAtMs !== null && <span className="dimmed">created <RelativeTime ms={instance.createdAtMs} /></span>}
+                <StatusBadge plain tone={state.tone}>{state.label}</StatusBadge>
+                {!instance.image.startsWith(image) && <span className="whole-row dimmed">runs <span className="mono">{instance.image}</span></span>}
+                {instance.error && <span className="whole-row toned" data-tone="bad">{instance.error}</span>}
+              </li>
+            );
+          })}
+        </ul>
+      )}
+      <Anchor size="sm" href={`${stackHref(stack, 'logs')}?service=${encodeURIComponent(name)}`}>Logs of {name}</Anchor>
+    </Panel>
+  );
+}
+
+export function ServicesTab({ stack, status: { conditions } }: TabProps) {
+  return (
+    <Stack gap="md">
+      <QueryView query={useServices(stack)}>
+        {({ services, error }) => (
+          <>
+            {error && (
+              <Banner tone="warn" title="Cannot read the containers: these are the services of the last deploy">
+                {error.code}: {error.message}
+                <div><HelpText text={error.help} /></div>
+              </Banner>
+            )}
+            {services.length === 0 ? (
+              <EmptyState icon={Boxes} title="No services are deployed">The Diff tab shows what a deploy would create.</EmptyState>
+            ) : (
+              <div className="service-cards">
+                {services.map((service) => (
+                  <ServiceCard key={service.name} stack={stack} service={service} isObserved={error === null} />
+                ))}
+              </div>
+            )}
+          </>
+        )}
+      </QueryView>
+      {conditions.length > 0 && (
+        <Panel title="Conditions">
+          <ul className="row-list conditions">
+            {conditions.map(({ type, status, reason, message, sinceMs }) => (
+              <li key={type}>
+                <b>{type}</b>
+                <span>{status}</span>
+                <span>{reason}</span>
+                <span className="dimmed grow">{message}</span>
+                <span className="dimmed"><RelativeTime ms={sinceMs} /></span>
+              </li>
+            ))}
+          </ul>
+        </Panel>
+      )}
+    </Stack>
+  );
+}

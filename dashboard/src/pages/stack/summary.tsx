@@ -1,0 +1,148 @@
+// The top of the stack page: what is wrong and what to do, a running hook, and the main facts.
+import { Anchor, Button, Paper } from '@mantine/core';
+import type { ReactNode } from 'react';
+import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import type { Reason } from '../../../../src/core/status/condition.ts';
+import type { StackProblem } from '../../../../src/core/status/next-step.ts';
+import { Banner } from '../../components/banner.tsx';
+import { RelativeTime } from '../../components/relative-time.tsx';
+import { ErrorState } from '../../components/states.tsx';
+import { StatusBadge } from '../../components/status-badge.tsx';
+import { stackHref } from '../../frame/location.ts';
+import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
+import { CommitId, describeOutcome, HelpText } from './parts.tsx';
+import { useHookRuns, useOverview } from './queries.ts';
+
+const TONES = { info: 'paused', warning: 'warn', error: 'bad' } as const;
+
+/** The tab that shows more about a problem. */
+const DETAIL_TABS: Partial<Record<Reason, string>> = {
+  HookFailed: 'hooks',
+  RestoreFailed: 'hooks',
+  Unhealthy: 'logs',
+  CrashLoop: 'logs',
+  OneShotFailed: 'logs',
+  SettleTimeout: 'logs',
+  DependencyNotReady: 'dependencies',
+  DriftDetected: 'diff',
+  PersistentDrift: 'diff',
+  InvalidSpec: 'diff',
+  OutsideWindow: 'diff',
+  RolledBack: 'history',
+};
+
+const BannerLink = ({ href, children }: { readonly href: string; readonly children: ReactNode }) => (
+  <Button component="a" href={href} size="xs" variant="default">
+    {children}
+  </Button>
+);
+
+function ProblemBanner({ stack, problem }: { readonly stack: string; readonly problem: StackProblem }) {
+  const { level, reason, message, help, sinceMs, isRetrying } = problem;
+  const tab = DETAIL_TABS[reason];
+  return (
+    <Banner
+      tone={TONES[level]}
+      title={isRetrying ? `${reason}, retrying automatically` : reason}
+      action={tab && <BannerLink href={stackHref(stack, tab)}>Show {tab}</BannerLink>}
+    >
+      <div>
+        {message}{' '}
+        {/* A screen reader would read the alert again whenever the age changes. */}
+        <span className="dimmed" aria-live="off">
+          (<RelativeTime ms={sinceMs} />)
+        </span>
+      </div>
+      <div className="next-step">
+        <b>Next step:</b> <HelpText text={help} />
+      </div>
+    </Banner>
+  );
+}
+
+function Fact({ label, note, children }: { readonly label: string; readonly note?: ReactNode; readonly children: ReactNode }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>{children}</dd>
+      {note && <dd className="dimmed">{note}</dd>}
+    </div>
+  );
+}
+
+export function StackSummary({ status }: { readonly status: StackStatus }) {
+  const { name: stack, node, applied, lastRun, holds, backup } = status;
+  const overview = useOverview(stack);
+  const problem = overview.data?.problem;
+  const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.commit : null;
+  const runningHook = useHookRuns(stack).data?.find(({ outcome }) => outcome === 'running');
+  const state = describeStack({ conditions: status.conditions, revision: applied?.revision ?? null });
+  const target = findCondition(status, 'Ready')?.revision;
+  // A hold on one service, or one that the controller has yet to notice, is not the stack's problem.
+  const otherHolds = holds.filter(({ service }) => service !== '' || problem?.level !== 'info');
+  const holdEndMs = holds.find(({ untilMs }) => untilMs > 0)?.untilMs;
+  return (
+    <>
+      {overview.error && !overview.data && <ErrorState error={overview.error} onRetry={overview.refetch} />}
+      {problem && <ProblemBanner stack={stack} problem={problem} />}
+      {!overview.isPending &&
+        otherHolds.map(({ kind, service, reason }) => (
+          <Banner key={`${kind}/${service}`} tone="paused" title={`${service ? `Service ${service}` : 'The stack'} is ${kind}`}>
+            {reason}
+          </Banner>
+        ))}
+      {(backup?.failing || backup?.overdueSinceMs) && (
+        <Banner
+          tone="warn"
+          title={backup.failing ? 'Backups are failing' : 'A backup is overdue'}
+          action={<BannerLink href={stackHref(stack, 'backups')}>Show backups</BannerLink>}
+        >
+          {backup.failing?.message}
+        </Banner>
+      )}
+      {runningHook && (
+        <Banner
+          tone="busy"
+          title={`The ${runningHook.phase} hooks are running`}
+          action={<BannerLink href={stackHref(stack, `hooks/${runningHook.id}`)}>Watch</BannerLink>}
+        />
+      )}
+      <Paper component="dl" withBorder className="stack-facts">
+        <Fact label="Health" note={state.health !== 'healthy' && findCondition(status, 'Healthy')?.message}>
+          <StatusBadge tone={HEALTH[state.health].tone}>{HEALTH[state.health].label}</StatusBadge>
+        </Fact>
+        <Fact
+          label="Sync"
+          note={
+            <>
+              {state.sync !== 'synced' && (
+                <Anchor inherit href={stackHref(stack, 'diff')} underline="always">
+                  {target && target !== applied?.revision ? <>Compare with <CommitId id={target} /></> : 'Compare with git'}
+                </Anchor>
+              )}
+              {holdEndMs && <div>Resumes <RelativeTime ms={holdEndMs} /></div>}
+            </>
+          }
+        >
+          <StatusBadge tone={SYNC[state.sync].tone}>{SYNC[state.sync].label}</StatusBadge>
+        </Fact>
+        <Fact label="Node" note={applied && (applied.runtime === 'swarm' ? 'Swarm' : 'Compose')}>
+          <Anchor inherit href="#/nodes">{node}</Anchor>
+        </Fact>
+        <Fact label="Last run" note={lastRun && <>{lastRun.operation}, <RelativeTime ms={lastRun.startedAtMs} /></>}>
+          {lastRun ? (
+            <StatusBadge plain tone={describeOutcome(lastRun.outcome).tone}>{describeOutcome(lastRun.outcome).label}</StatusBadge>
+          ) : (
+            'None'
+          )}
+        </Fact>
+        <Fact
+          label="Deployed commit"
+          note={applied && <>{commit && `${commit.author} · `}deployed <RelativeTime ms={applied.atMs} /></>}
+        >
+          {applied ? <><CommitId id={applied.revision} /> <bdi>{commit?.subject}</bdi></> : 'Never deployed'}
+        </Fact>
+      </Paper>
+    </>
+  );
+}
