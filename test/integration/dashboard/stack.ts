@@ -1,0 +1,167 @@
+// The stack page, its tabs and its actions, and hook runs.
+import type { Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import type { PageOptions } from '../../browser/browser.ts';
+import type { Dashboard } from '../../browser/dashboard.ts';
+import { createSampleFiles, type StackRole } from '../../browser/sample-files.ts';
+import { MARKUP } from '../../browser/sample-fleet.ts';
+import { docker } from '../../e2e/fleet.ts';
+
+const POLL = { timeout: 30_000 };
+
+const findPanel = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
+const findButton = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+const findLog = (page: Page) => page.getByRole('log');
+const openTab = (page: Page, name: string) =>
+  page.getByRole('navigation', { name: 'Stack', exact: true }).getByRole('link', { name }).click();
+
+/** The result of each drawn state, in the order of the sequence. */
+const listResults = async (page: Page) =>
+  Promise.all((await page.locator('[data-result]').all()).map((state) => state.getAttribute('data-result')));
+
+export function describeStack(ui: Dashboard): void {
+  const open = (role: StackRole, tab = '', options: PageOptions = {}) =>
+    ui.open(`/stacks/${ui.sample.names[role]}${tab && `/${tab}`}`, options);
+
+  describe('the stack page', () => {
+    it('shows the commit as text, the containers, the linked dependencies, the events and the backups', async () => {
+      const { shop, db, billing } = ui.sample.names;
+      const page = await open('shop', '', { token: 'readOnly' });
+      await page.getByText(`Release 2.4 with the new checkout ${MARKUP}`).waitFor();
+      await findPanel(page, 'web').getByText(`${shop}-web-1`).waitFor();
+      expect(await findPanel(page, 'web').textContent()).toMatch(/1\/1 running.*windlass-test\/web:2/);
+      expect(await findButton(page, 'Reconcile').count()).toBe(0);
+      await ui.checkLayout(page, 'stack-services');
+
+      await openTab(page, 'Events');
+      await page.getByRole('list', { name: 'Events' }).getByText('Deployed', { exact: true }).first().waitFor();
+      await openTab(page, 'Backups');
+      await page.locator('main a[href^="#/backups/"]').first().waitFor();
+      await ui.checkLayout(page, 'stack-backups');
+
+      await openTab(page, 'Dependencies');
+      await findPanel(page, 'Dependency graph').getByRole('link', { name: db }).click();
+      await findPanel(page, 'Needed by').getByRole('link', { name: billing }).waitFor();
+      expect(page.url()).toContain(`#/stacks/${db}/dependencies`);
+      await ui.checkLayout(page, 'stack-dependencies');
+    });
+
+    it('shows why a stack is suspended, and its pending diff field by field', async () => {
+      const page = await open('wiki', 'diff', { theme: 'dark' });
+      await page.getByText(`windlass resume ${ui.sample.names.wiki}`).waitFor();
+      expect(await page.getByRole('status').filter({ hasText: 'Next step' }).textContent()).toContain(MARKUP);
+      await page.getByRole('deletion').getByText('windlass-test/web:1').waitFor();
+      await page.getByRole('insertion').getByText('windlass-test/web:2').waitFor();
+      await findPanel(page, 'Mounted files').getByText(`+Welcome to the new wiki ${MARKUP}`).waitFor();
+      await ui.checkLayout(page, 'stack-diff-dark');
+    });
+
+    it('follows, filters and searches the logs', async () => {
+      const { shop } = ui.sample.names;
+      const page = await open('shop', 'logs?service=worker');
+      await findLog(page).getByText(`processed order 1042 ${MARKUP}`).first().waitFor();
+      expect(await findLog(page).textContent()).not.toContain(`${shop}-web-1`);
+      docker('exec', `${shop}-worker-1`, 'sh', '-c', String.raw`printf '\033[31mcard\033[0m declined\n' > /proc/1/fd/1`);
+      await findLog(page).getByText('card declined').first().waitFor();
+      await page.getByRole('searchbox').fill('ORDER');
+      await findLog(page).getByText('worker started').first().waitFor({ state: 'detached' });
+      expect(await findLog(page).locator('mark').first().textContent()).toBe('order');
+      await ui.checkLayout(page, 'stack-logs');
+    });
+
+    it('leads from the history to a past hook run, whose actions the keyboard selects', async () => {
+      const page = await open('shop', 'history');
+      const link = page.getByRole('link', { name: 'pre_update: succeeded' });
+      await link.waitFor();
+      await ui.checkLayout(page, 'stack-history');
+      await link.click();
+      await findLog(page).getByText(`migrating to schema 7 ${MARKUP}`).waitFor();
+      expect(await listResults(page)).toEqual(['done', 'done', 'done', 'done', 'unreached', 'done', 'done', 'succeeded']);
+      await ui.checkLayout(page, 'hook-past');
+      await page.getByRole('button', { pressed: true }).press('ArrowDown');
+      await page.getByText('took the then branch').waitFor();
+      await page.getByText('Show all transitions').click();
+      await page.getByText('Restore failed').waitFor();
+      await ui.checkLayout(page, 'hook-all-transitions');
+    });
+
+    it('shows a failed hook and every tab at phone width', async () => {
+      const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
+      await page.getByRole('link', { name: /pre_update\s*Failed/ }).first().click();
+      await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
+      expect(await listResults(page)).toEqual(['failed', 'unreached', 'done', 'failed']);
+      await ui.checkLayout(page, 'phone-hooks');
+      const tabs = { Services: 'api', Dependencies: 'Deploy order', Diff: 'Hooks that would run', History: 'History' };
+      for (const [tab, panel] of Object.entries(tabs)) {
+        await openTab(page, tab);
+        await findPanel(page, panel).waitFor();
+        await ui.checkLayout(page, `phone-${tab.toLowerCase()}`);
+      }
+      await openTab(page, 'Logs');
+      await findLog(page).waitFor();
+      await ui.checkLayout(page, 'phone-logs');
+    });
+
+    it('follows a running hook and its log to the end', { timeout: 180_000 }, async () => {
+      const { names } = ui.sample;
+      const [compose, declaration] = [`stacks/${names.mailer}/compose.yaml`, `stacks/${names.mailer}/stack.yaml`];
+      const original = createSampleFiles(names, 2, MARKUP)[compose] ?? '';
+      const header = 'apiVersion: windlass/v1\nkind: Stack\n';
+      const script = 'echo draining the queue; until [ -e /tmp/release ]; do sleep 0.1; done';
+      const drain = { name: 'drain', exec: { service: 'smtp', command: ['sh', '-c', script] } };
+      const hooks = { pre_update: [{ sleep: '10ms' }, drain, { sleep: '10ms' }] };
+      const waitUntilDeployed = () =>
+        ui.sample.windlass('wait', names.mailer, '--for', 'Ready', '--revision', 'head', '--timeout', '60s');
+      const page = await open('mailer', 'hooks', { theme: 'dark' });
+      await ui.sample.push(
+        { [compose]: `${original}    environment: { QUEUE: new }\n`, [declaration]: `${header}hooks: ${JSON.stringify(hooks)}\n` },
+        'Drain the mail queue',
+      );
+      try {
+        await page.getByRole('status').getByText('Running action 2: drain').waitFor({ state: 'attached' });
+        await findLog(page).getByText('draining the queue').waitFor();
+        expect(await listResults(page)).toEqual(['done', 'running', 'pending', 'pending', 'pending']);
+        expect(await page.locator('[aria-current="step"]').textContent()).toContain('drain');
+        await ui.checkLayout(page, 'hook-running-dark');
+        docker('exec', `${names.mailer}-smtp-1`, 'touch', '/tmp/release');
+        await expect.poll(() => listResults(page), POLL).toEqual(['done', 'done', 'done', 'done', 'succeeded']);
+        await page.getByText('Drain the mail queue').waitFor();
+      } finally {
+        await ui.sample.push({ [compose]: original, [declaration]: header }, 'Restore the mailer');
+        await waitUntilDeployed();
+      }
+    });
+
+    it('suspends with a reason, resumes and reconciles', async () => {
+      const { mailer } = ui.sample.names;
+      const readHolds = async () => JSON.parse(await ui.sample.windlass('get', mailer, '-o', 'json')).holds;
+      const page = await open('mailer');
+      await findButton(page, 'Suspend').click();
+      await page.getByRole('dialog').getByLabel('Reason').fill(`Moving ${MARKUP}`);
+      await page.keyboard.press('Enter');
+      await page.getByText(`Moving ${MARKUP}`).first().waitFor();
+      expect(await readHolds()).toMatchObject([{ kind: 'suspended', reason: `Moving ${MARKUP}`, untilMs: 0 }]);
+      await findButton(page, 'Resume').click();
+      await page.getByText('Resumed', { exact: true }).waitFor();
+      expect(await readHolds()).toEqual([]);
+      await findButton(page, 'Reconcile').click();
+      await page.getByText('Reconcile triggered').waitFor();
+    });
+
+    it('reports a failed backup, a failed request and an unknown stack', async () => {
+      const page = await open('billing', 'events', {
+        allowErrors: /status of [45]\d\d/,
+        prepare: (target) => target.route('**/history?*', (route) => route.fulfill({ status: 502, body: '' })),
+      });
+      await findButton(page, 'Back up').click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Back up' }).click();
+      await page.getByRole('alert').filter({ hasText: 'Cannot back up' }).getByText('HOOK_FAILED').waitFor();
+      await openTab(page, 'History');
+      await page.getByRole('alert').getByText('HTTP_502').waitFor();
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+      await ui.checkLayout(page, 'stack-errors');
+      await page.goto(`${ui.sample.url}/#/stacks/nobody`);
+      await page.getByText('There is no such stack').waitFor();
+    });
+  });
+}
