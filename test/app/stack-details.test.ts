@@ -53,7 +53,10 @@ describe('the overview of a stack', () => {
   it('gives the help of the error that failed the deploy', async () => {
     const { app } = await deploy(withHooks('{ pre_install: [{ job: say }] }', 'exit 1'));
     const { commit, problem } = await app.stacks.overview({ stack });
-    expect([commit, problem]).toMatchObject([null, { level: 'error', reason: 'HookFailed', help: FAULTS.HOOK_FAILED.help }]);
+    expect([commit, problem]).toMatchObject([
+      null,
+      { level: 'error', reason: 'HookFailed', help: FAULTS.HOOK_FAILED.help },
+    ]);
   });
 });
 
@@ -79,7 +82,9 @@ describe('the services of a stack', () => {
 
 describe('a hook run', () => {
   it('shows the redacted log of the running action, and keeps its ID and chart in the history', async () => {
-    const { sim, app, runTests, getRun } = await deploy(withHooks('{ test: [{ job: say }, { sleep: 1s }] }', 'echo key hunter22; sleep 60'));
+    const { sim, app, runTests, getRun } = await deploy(
+      withHooks('{ test: [{ job: say }, { sleep: 1s }] }', 'echo key hunter22; sleep 60'),
+    );
     sim.deps.hide('hunter22');
     const running = runTests();
     while ((await app.hooks.logs({ stack, phase: 'test' })).length === 0) await sim.clock.advance(200);
@@ -100,16 +105,25 @@ describe('a hook run', () => {
     await sim.clock.advance(1_000);
     await sim.run(runTests());
     const actions = [await getRun(0), await getRun(1)].flatMap((run) => run.actions);
-    expect(actions.map(({ log, isTailOnly }) => [log.split('\n').length, isTailOnly])).toEqual([[30, false], [20, true]]);
+    expect(actions.map(({ log, isTailOnly }) => [log.split('\n').length, isTailOnly])).toEqual([
+      [30, false],
+      [20, true],
+    ]);
   });
 
   it('is drawn with the exit that a failure took, also from a record of an older version', async () => {
-    const { sim, getRun } = await deploy(withHooks('{ pre_install: [{ sleep: 1ms }, { job: say }, { sleep: 1ms }] }', 'exit 1'));
+    const { sim, getRun } = await deploy(
+      withHooks('{ pre_install: [{ sleep: 1ms }, { job: say }, { sleep: 1ms }] }', 'exit 1'),
+    );
     const listTaken = async () =>
       drawHookRun(await getRun(), { showAll: false })
         .transitions.filter(({ isTaken }) => isTaken)
         .map(({ from, to, label }) => [from, to, label]);
-    const path = [['a1', 'a2', ''], ['a2', 'restoring', 'failed'], ['restoring', 'failed', '']];
+    const path = [
+      ['a1', 'a2', ''],
+      ['a2', 'restoring', 'failed'],
+      ['restoring', 'failed', ''],
+    ];
     expect(await listTaken()).toEqual(path);
 
     for (const run of sim.deps.store.runs({ stack })) {

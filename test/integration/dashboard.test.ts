@@ -5,6 +5,7 @@ import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
 import { describeOverview } from './dashboard/overview.ts';
 import { describeRequests } from './dashboard/requests.ts';
+import { describeStack } from './dashboard/stack.ts';
 
 const ui = setUpDashboard();
 
@@ -18,4 +19,5 @@ it('loads nothing from other hosts and is accessible before signing in', async (
 describeBackups(ui);
 describeRequests(ui);
 describeOverview(ui);
+describeStack(ui);
 describeFrame(ui);

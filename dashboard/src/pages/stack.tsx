@@ -42,7 +42,9 @@ interface Props {
 
 export default function StackPage({ id, tab = 'services', item }: Props) {
   // Events name a stack by its ID, which the address may only abbreviate.
-  const query = useApi<StackStatus>(stackPath(id), { live: useStacks().data?.some(({ name }) => name === id) ? id : true });
+  const query = useApi<StackStatus>(stackPath(id), {
+    live: useStacks().data?.some(({ name }) => name === id) ? id : true,
+  });
   const stack = query.data?.name ?? id;
   const actions = useStackActions(stack);
   if (query.error instanceof ApiError && query.error.code === 'NOT_FOUND')
@@ -54,7 +56,7 @@ export default function StackPage({ id, tab = 'services', item }: Props) {
         </EmptyState>
       </Page>
     );
-  const state = query.data && describeStack(query.data);
+  const state = query.data && describeStack({ conditions: query.data.conditions });
   const Content = TABS.find(({ name }) => name === tab)?.Content;
   return (
     <Page
@@ -68,7 +70,11 @@ export default function StackPage({ id, tab = 'services', item }: Props) {
           <>
             <StackSummary status={status} />
             <TabLinks stack={stack} current={tab} />
-            {Content ? <Content stack={stack} status={status} item={item} /> : <EmptyState title="There is no such tab" />}
+            {Content ? (
+              <Content stack={stack} status={status} item={item} />
+            ) : (
+              <EmptyState title="There is no such tab" />
+            )}
           </>
         )}
       </QueryView>
@@ -86,7 +92,12 @@ function TabLinks({ stack, current }: { readonly stack: string; readonly current
   return (
     <nav ref={nav} className="stack-tabs" aria-label="Stack">
       {TABS.map(({ name, label, Icon }) => (
-        <a key={name} href={stackHref(stack, name)} data-tab={name} aria-current={name === current ? 'page' : undefined}>
+        <a
+          key={name}
+          href={stackHref(stack, name)}
+          data-tab={name}
+          aria-current={name === current ? 'page' : undefined}
+        >
           <Icon size={16} />
           {label}
         </a>

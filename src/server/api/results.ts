@@ -48,6 +48,10 @@ export interface ApiResults {
   listHooks: readonly PhaseActions[];
   getHookGraph: ResultOf<App['hooks']['graph']>;
   getHookLog: ResultOf<App['hooks']['logs']>;
+  listHookRuns: ResultOf<App['hooks']['listRuns']>;
+  getHookRun: ResultOf<App['hooks']['getRun']>;
+  getStackOverview: ResultOf<App['stacks']['overview']>;
+  listStackServices: ResultOf<App['stacks']['services']>;
   getLogs: readonly ContainerLogLine[];
   listNodes: readonly NodeStatus[];
   listBackups: readonly ArchiveSummary[];

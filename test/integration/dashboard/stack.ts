@@ -61,7 +61,13 @@ export function describeStack(ui: Dashboard): void {
       const page = await open('shop', 'logs?service=worker');
       await findLog(page).getByText(`processed order 1042 ${MARKUP}`).first().waitFor();
       expect(await findLog(page).textContent()).not.toContain(`${shop}-web-1`);
-      docker('exec', `${shop}-worker-1`, 'sh', '-c', String.raw`printf '\033[31mcard\033[0m declined\n' > /proc/1/fd/1`);
+      docker(
+        'exec',
+        `${shop}-worker-1`,
+        'sh',
+        '-c',
+        String.raw`printf '\033[31mcard\033[0m declined\n' > /proc/1/fd/1`,
+      );
       await findLog(page).getByText('card declined').first().waitFor();
       await page.getByRole('searchbox').fill('ORDER');
       await findLog(page).getByText('worker started').first().waitFor({ state: 'detached' });
@@ -76,7 +82,16 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'stack-history');
       await link.click();
       await findLog(page).getByText(`migrating to schema 7 ${MARKUP}`).waitFor();
-      expect(await listResults(page)).toEqual(['done', 'done', 'done', 'done', 'unreached', 'done', 'done', 'succeeded']);
+      expect(await listResults(page)).toEqual([
+        'done',
+        'done',
+        'done',
+        'done',
+        'unreached',
+        'done',
+        'done',
+        'succeeded',
+      ]);
       await ui.checkLayout(page, 'hook-past');
       await page.getByRole('button', { pressed: true }).press('ArrowDown');
       await page.getByText('took the then branch').waitFor();
@@ -87,7 +102,10 @@ export function describeStack(ui: Dashboard): void {
 
     it('shows a failed hook and every tab at phone width', async () => {
       const page = await open('billing', 'hooks', { phone: true, theme: 'dark' });
-      await page.getByRole('link', { name: /pre_update\s*Failed/ }).first().click();
+      await page
+        .getByRole('link', { name: /pre_update\s*Failed/ })
+        .first()
+        .click();
       await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
       expect(await listResults(page)).toEqual(['failed', 'unreached', 'done', 'failed']);
       await ui.checkLayout(page, 'phone-hooks');
@@ -114,7 +132,10 @@ export function describeStack(ui: Dashboard): void {
         ui.sample.windlass('wait', names.mailer, '--for', 'Ready', '--revision', 'head', '--timeout', '60s');
       const page = await open('mailer', 'hooks', { theme: 'dark' });
       await ui.sample.push(
-        { [compose]: `${original}    environment: { QUEUE: new }\n`, [declaration]: `${header}hooks: ${JSON.stringify(hooks)}\n` },
+        {
+          [compose]: `${original}    environment: { QUEUE: new }\n`,
+          [declaration]: `${header}hooks: ${JSON.stringify(hooks)}\n`,
+        },
         'Drain the mail queue',
       );
       try {

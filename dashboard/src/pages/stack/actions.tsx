@@ -34,7 +34,7 @@ type Actions = ReturnType<typeof useStackActions>;
 export function ActionButtons({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
   const [dialog, setDialog] = useState<keyof Actions | null>(null);
   if (!useIsOperator()) return null;
-  const { name, holds, applied } = status;
+  const { name, holds, applied, conditions } = status;
   const run = (action: keyof Actions, body: object = {}): void => {
     for (const earlier of Object.values(actions)) if (!earlier.isPending) earlier.reset();
     setDialog(null);
@@ -42,7 +42,7 @@ export function ActionButtons({ status, actions }: { readonly status: StackStatu
   };
   const close = (): void => setDialog(null);
   const isSuspended = holds.some(({ kind }) => kind === 'suspended');
-  const isRolledBack = findCondition(status, 'Ready')?.reason === 'RolledBack';
+  const isRolledBack = findCondition({ conditions }, 'Ready')?.reason === 'RolledBack';
   // Resuming lifts every hold, including those that protect restored data.
   const needsConfirmation = isRolledBack || holds.some(({ kind }) => kind !== 'suspended');
   const resume = (
@@ -57,17 +57,33 @@ export function ActionButtons({ status, actions }: { readonly status: StackStatu
   );
   return (
     <div className="stack-actions">
-      <Button leftSection={<RefreshCw size={16} />} loading={actions.reconcile.isPending} onClick={() => run('reconcile')}>
+      <Button
+        leftSection={<RefreshCw size={16} />}
+        loading={actions.reconcile.isPending}
+        onClick={() => run('reconcile')}
+      >
         Reconcile
       </Button>
-      {isSuspended ? resume : (
-        <Button variant="default" leftSection={<Pause size={16} />} loading={actions.suspend.isPending} onClick={() => setDialog('suspend')}>
+      {isSuspended ? (
+        resume
+      ) : (
+        <Button
+          variant="default"
+          leftSection={<Pause size={16} />}
+          loading={actions.suspend.isPending}
+          onClick={() => setDialog('suspend')}
+        >
           Suspend
         </Button>
       )}
       {!isSuspended && needsConfirmation && resume}
       {applied && (
-        <Button variant="default" leftSection={<Archive size={16} />} loading={actions.backup.isPending} onClick={() => setDialog('backup')}>
+        <Button
+          variant="default"
+          leftSection={<Archive size={16} />}
+          loading={actions.backup.isPending}
+          onClick={() => setDialog('backup')}
+        >
           Back up
         </Button>
       )}
@@ -82,7 +98,13 @@ export function ActionButtons({ status, actions }: { readonly status: StackStatu
         <TextInput name="reason" label="Reason" required maxLength={200} autoComplete="off" data-autofocus />
         <NativeSelect name="until" label="Duration" data={DURATIONS} />
       </Dialog>
-      <Dialog isOpen={dialog === 'resume'} title={`Resume ${name}`} confirm="Resume" onClose={close} onSubmit={() => run('resume')}>
+      <Dialog
+        isOpen={dialog === 'resume'}
+        title={`Resume ${name}`}
+        confirm="Resume"
+        onClose={close}
+        onSubmit={() => run('resume')}
+      >
         <Text size="sm">The stack is then deployed as git declares it. This ends:</Text>
         <ul className="plain-list">
           {isRolledBack && <li>the rollback to an older revision</li>}
@@ -91,8 +113,16 @@ export function ActionButtons({ status, actions }: { readonly status: StackStatu
           ))}
         </ul>
       </Dialog>
-      <Dialog isOpen={dialog === 'backup'} title={`Back up ${name}`} confirm="Back up" onClose={close} onSubmit={() => run('backup')}>
-        <Text size="sm">Depending on the stack's backup settings, its services are stopped or paused while their data is read.</Text>
+      <Dialog
+        isOpen={dialog === 'backup'}
+        title={`Back up ${name}`}
+        confirm="Back up"
+        onClose={close}
+        onSubmit={() => run('backup')}
+      >
+        <Text size="sm">
+          Depending on the stack's backup settings, its services are stopped or paused while their data is read.
+        </Text>
       </Dialog>
     </div>
   );
@@ -109,7 +139,13 @@ interface DialogProps {
 
 function Dialog({ isOpen, title, confirm, onClose, onSubmit, children }: DialogProps) {
   return (
-    <Modal opened={isOpen} onClose={onClose} title={<b className="wrap-anywhere">{title}</b>} closeButtonProps={{ 'aria-label': 'Close' }} centered>
+    <Modal
+      opened={isOpen}
+      onClose={onClose}
+      title={<b className="wrap-anywhere">{title}</b>}
+      closeButtonProps={{ 'aria-label': 'Close' }}
+      centered
+    >
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -119,7 +155,9 @@ function Dialog({ isOpen, title, confirm, onClose, onSubmit, children }: DialogP
         <Stack gap="sm">
           {children}
           <Group justify="flex-end" gap="xs" mt="xs">
-            <Button variant="default" onClick={onClose}>Cancel</Button>
+            <Button variant="default" onClick={onClose}>
+              Cancel
+            </Button>
             <Button type="submit">{confirm}</Button>
           </Group>
         </Stack>
@@ -146,7 +184,12 @@ export function ActionOutcome({ actions: { reconcile, suspend, resume, backup } 
           <ErrorState key={verb} title={`Cannot ${verb} the stack`} error={action.error} />
         ) : (
           action.isSuccess && (
-            <Banner key={verb} tone="good" title={text} action={<CloseButton size="sm" aria-label="Dismiss" onClick={action.reset} />} />
+            <Banner
+              key={verb}
+              tone="good"
+              title={text}
+              action={<CloseButton size="sm" aria-label="Dismiss" onClick={action.reset} />}
+            />
           )
         ),
       )}

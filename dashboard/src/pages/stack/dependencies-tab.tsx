@@ -19,9 +19,17 @@ export function DependenciesTab({ stack, status }: TabProps) {
   const toNode = (id: string, { stack: name, conditions }: Pick<RelatedStack, 'stack' | 'conditions'>): GraphNode => {
     const { tone, label } = describeStack({ conditions });
     const content = (
-      <a className="graph-node" href={stackHref(name, 'dependencies')} title={name} data-tone={tone} aria-current={id === 'self' || undefined}>
+      <a
+        className="graph-node"
+        href={stackHref(name, 'dependencies')}
+        title={name}
+        data-tone={tone}
+        aria-current={id === 'self' || undefined}
+      >
         <b>{name}</b>
-        <StatusBadge plain tone={tone}>{label}</StatusBadge>
+        <StatusBadge plain tone={tone}>
+          {label}
+        </StatusBadge>
       </a>
     );
     return { id, width: isNarrow ? 140 : 230, height: 60, content };
@@ -41,7 +49,16 @@ export function DependenciesTab({ stack, status }: TabProps) {
         const omitted = (dependencies?.length ?? 0) + (dependents?.length ?? 0) - before.length - after.length;
         return (
           <Stack gap="md">
-            <Panel title="Deploy order" actions={omitted > 0 && <Text size="sm" c="dimmed">{omitted} more are listed below</Text>}>
+            <Panel
+              title="Deploy order"
+              actions={
+                omitted > 0 && (
+                  <Text size="sm" c="dimmed">
+                    {omitted} more are listed below
+                  </Text>
+                )
+              }
+            >
               <Graph
                 label="Dependency graph"
                 direction={isNarrow ? 'TB' : 'LR'}
@@ -54,7 +71,11 @@ export function DependenciesTab({ stack, status }: TabProps) {
               />
             </Panel>
             <SimpleGrid cols={isNarrow ? 1 : 2}>
-              <RelatedList title="Depends on" stacks={dependencies} unknown="Unknown: git has no valid declaration of this stack." />
+              <RelatedList
+                title="Depends on"
+                stacks={dependencies}
+                unknown="Unknown: git has no valid declaration of this stack."
+              />
               <RelatedList title="Needed by" stacks={dependents} unknown="Unknown: the repository cannot be read." />
             </SimpleGrid>
           </Stack>
@@ -64,7 +85,15 @@ export function DependenciesTab({ stack, status }: TabProps) {
   );
 }
 
-function RelatedList({ title, stacks, unknown }: { readonly title: string; readonly stacks: readonly RelatedStack[] | null; readonly unknown: string }) {
+function RelatedList({
+  title,
+  stacks,
+  unknown,
+}: {
+  readonly title: string;
+  readonly stacks: readonly RelatedStack[] | null;
+  readonly unknown: string;
+}) {
   return (
     <Panel title={title}>
       {stacks?.length ? (
@@ -73,7 +102,11 @@ function RelatedList({ title, stacks, unknown }: { readonly title: string; reado
             const { tone, label } = describeStack(other);
             return (
               <li key={other.stack}>
-                <span className="grow"><Anchor inherit href={stackHref(other.stack)}>{other.stack}</Anchor></span>
+                <span className="grow">
+                  <Anchor inherit href={stackHref(other.stack)}>
+                    {other.stack}
+                  </Anchor>
+                </span>
                 <span className="mono dimmed">{other.via.join(', ')}</span>
                 <StatusBadge tone={tone}>{label}</StatusBadge>
               </li>
@@ -81,7 +114,9 @@ function RelatedList({ title, stacks, unknown }: { readonly title: string; reado
           })}
         </ul>
       ) : (
-        <Text size="sm" c="dimmed">{stacks ? 'No other stack.' : unknown}</Text>
+        <Text size="sm" c="dimmed">
+          {stacks ? 'No other stack.' : unknown}
+        </Text>
       )}
     </Panel>
   );

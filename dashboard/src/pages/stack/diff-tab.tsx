@@ -33,10 +33,18 @@ export function DiffTab({ stack }: TabProps) {
         {(result) => (
           <>
             <Group justify="space-between" gap="xs">
-              <Text size="sm" c="dimmed">What is running, compared with commit <CommitId id={result.revision} /></Text>
-              <Button size="xs" variant="default" loading={plan.isFetching} onClick={() => plan.refetch()}>Compare again</Button>
+              <Text size="sm" c="dimmed">
+                What is running, compared with commit <CommitId id={result.revision} />
+              </Text>
+              <Button size="xs" variant="default" loading={plan.isFetching} onClick={() => plan.refetch()}>
+                Compare again
+              </Button>
             </Group>
-            {result.refused && <Banner tone="bad" title="This commit is not deployed">{result.refused.code}: {result.refused.message}</Banner>}
+            {result.refused && (
+              <Banner tone="bad" title="This commit is not deployed">
+                {result.refused.code}: {result.refused.message}
+              </Banner>
+            )}
             <StackPlan stack={stack} plan={result} />
           </>
         )}
@@ -57,7 +65,12 @@ function StackPlan({ stack, plan }: { readonly stack: string; readonly plan: Pla
   const planned = plan.stacks.find((candidate) => candidate.stack === stack);
   if (!planned) {
     const outage = Object.values(plan.unreachable).find(({ stacks }) => stacks.includes(stack));
-    if (outage) return <Banner tone="warn" title="Cannot compare the stack">{outage.code}: {outage.message}</Banner>;
+    if (outage)
+      return (
+        <Banner tone="warn" title="Cannot compare the stack">
+          {outage.code}: {outage.message}
+        </Banner>
+      );
     return (
       <Banner tone="warn" title="The stack is not declared in this commit">
         {plan.uninstall.includes(stack) && (plan.guard ?? 'Pruning removes its containers and keeps its volumes.')}
@@ -71,7 +84,11 @@ function StackPlan({ stack, plan }: { readonly stack: string; readonly plan: Pla
         <Banner tone="bad" title={planned.state === 'unknown' ? 'Cannot compare the stack' : 'The deploy is refused'}>
           {planned.code}: {planned.message}
         </Banner>
-        {planned.changes.length > 0 && <Panel title="Blocked changes"><ChangeList changes={planned.changes} /></Panel>}
+        {planned.changes.length > 0 && (
+          <Panel title="Blocked changes">
+            <ChangeList changes={planned.changes} />
+          </Panel>
+        )}
       </>
     );
   return (
@@ -98,25 +115,54 @@ function Diagnostics({ diagnostics }: { readonly diagnostics: readonly Diagnosti
   return diagnostics.map((diagnostic) => {
     const { severity, code, summary, detail, help, place } = diagnostic;
     return (
-      <Banner key={JSON.stringify(diagnostic)} tone={severity === 'error' ? 'bad' : 'warn'} title={`${code}: ${summary}`}>
-        {place && <div className="mono">{place.line > 0 ? `${place.file}:${place.line}:${place.column}` : place.file}</div>}
-        {detail && <div><HelpText text={detail} /></div>}
-        {help && <div className="next-step"><b>Next step:</b> <HelpText text={help} /></div>}
+      <Banner
+        key={JSON.stringify(diagnostic)}
+        tone={severity === 'error' ? 'bad' : 'warn'}
+        title={`${code}: ${summary}`}
+      >
+        {place && (
+          <div className="mono">{place.line > 0 ? `${place.file}:${place.line}:${place.column}` : place.file}</div>
+        )}
+        {detail && (
+          <div>
+            <HelpText text={detail} />
+          </div>
+        )}
+        {help && (
+          <div className="next-step">
+            <b>Next step:</b> <HelpText text={help} />
+          </div>
+        )}
       </Banner>
     );
   });
 }
 
-function Changes({ situation, changes, untouched, warnings }: Pick<StackDiff, 'situation' | 'changes' | 'untouched' | 'warnings'>) {
+function Changes({
+  situation,
+  changes,
+  untouched,
+  warnings,
+}: Pick<StackDiff, 'situation' | 'changes' | 'untouched' | 'warnings'>) {
   return (
     <>
-      {warnings.map((warning) => <Banner key={warning} tone="warn" title="Warning"><HelpText text={warning} /></Banner>)}
+      {warnings.map((warning) => (
+        <Banner key={warning} tone="warn" title="Warning">
+          <HelpText text={warning} />
+        </Banner>
+      ))}
       {changes.length === 0 ? (
-        <EmptyState icon={CircleCheck} title="No pending changes">No container needs to change.</EmptyState>
+        <EmptyState icon={CircleCheck} title="No pending changes">
+          No container needs to change.
+        </EmptyState>
       ) : (
         <Panel title={`${plural(changes.length, 'change')}: ${SITUATIONS[situation]}`}>
           <ChangeList changes={changes} />
-          {untouched.length > 0 && <Text size="sm" c="dimmed" mt="xs">Untouched: {untouched.join(', ')}</Text>}
+          {untouched.length > 0 && (
+            <Text size="sm" c="dimmed" mt="xs">
+              Untouched: {untouched.join(', ')}
+            </Text>
+          )}
         </Panel>
       )}
     </>
@@ -131,17 +177,30 @@ function ChangeList({ changes }: { readonly changes: readonly Change[] }) {
         const mark = getChangeMark(change);
         return (
           <li key={[repair, cause, service, name, argument].join(' ')}>
-            <span className="status-badge" data-tone={MARK_TONES[mark]}>{mark} {repair}</span>
+            <span className="status-badge" data-tone={MARK_TONES[mark]}>
+              {mark} {repair}
+            </span>
             <b>{service || name}</b>
             {service && <span className="mono dimmed">{name}</span>}
-            <span><HelpText text={CAUSES[cause]} />{detail && ` (${detail})`}</span>
+            <span>
+              <HelpText text={CAUSES[cause]} />
+              {detail && ` (${detail})`}
+            </span>
             {fields.length > 0 && (
               <dl className="whole-row diff">
                 {fields.map(({ path, before, after }) => (
                   <div key={path}>
                     <dt>{path}</dt>
-                    {before !== null && <dd data-tone="bad"><del>- {before}</del></dd>}
-                    {after !== null && <dd data-tone="good"><ins>+ {after}</ins></dd>}
+                    {before !== null && (
+                      <dd data-tone="bad">
+                        <del>- {before}</del>
+                      </dd>
+                    )}
+                    {after !== null && (
+                      <dd data-tone="good">
+                        <ins>+ {after}</ins>
+                      </dd>
+                    )}
                   </div>
                 ))}
               </dl>
@@ -159,12 +218,23 @@ function MountedFiles({ stack }: { readonly stack: string }) {
   return (
     <QueryView query={query}>
       {(diff) =>
-        diff && (diff.files.length > 0 || diff.error !== null) && (
+        diff &&
+        (diff.files.length > 0 || diff.error !== null) && (
           <Panel title="Mounted files">
             <Stack gap="sm">
-              {diff.error && <Banner tone="warn" title="Cannot compare the mounted files">{diff.error}</Banner>}
-              {diff.files.map((file) => <FileLines key={file.path} file={file} />)}
-              {diff.omittedFiles > 0 && <Text size="sm" c="dimmed">… and {plural(diff.omittedFiles, 'more file')}</Text>}
+              {diff.error && (
+                <Banner tone="warn" title="Cannot compare the mounted files">
+                  {diff.error}
+                </Banner>
+              )}
+              {diff.files.map((file) => (
+                <FileLines key={file.path} file={file} />
+              ))}
+              {diff.omittedFiles > 0 && (
+                <Text size="sm" c="dimmed">
+                  … and {plural(diff.omittedFiles, 'more file')}
+                </Text>
+              )}
             </Stack>
           </Panel>
         )
@@ -176,11 +246,15 @@ function MountedFiles({ stack }: { readonly stack: string }) {
 function FileLines({ file: { path, change, lines, omittedLines, withheld } }: { readonly file: FileDiff }) {
   return (
     <dl className="diff">
-      <dt>{path}: {change}</dt>
+      <dt>
+        {path}: {change}
+      </dt>
       {withheld && <dd>The content is not shown ({withheld}).</dd>}
       {lines.map((line, index) => (
         // biome-ignore lint/suspicious/noArrayIndexKey: the lines have no identity but their position
-        <dd key={index} data-tone={LINE_TONES[line.charAt(0)]}>{escapeLine(line)}</dd>
+        <dd key={index} data-tone={LINE_TONES[line.charAt(0)]}>
+          {escapeLine(line)}
+        </dd>
       ))}
       {omittedLines > 0 && <dd>… and {plural(omittedLines, 'more line')}</dd>}
     </dl>

@@ -14,7 +14,9 @@ export function EventsTab({ stack }: TabProps) {
     <QueryView query={useApi<readonly StackEvent[]>('events', { params: { stack, limit: LIMIT }, live: stack })}>
       {(events) =>
         events.length === 0 ? (
-          <EmptyState icon={Activity} title="No events">An event is recorded when the stack's state changes.</EmptyState>
+          <EmptyState icon={Activity} title="No events">
+            An event is recorded when the stack's state changes.
+          </EmptyState>
         ) : (
           <Panel title={events.length === LIMIT ? `The last ${LIMIT} events` : 'Events'}>
             <EventList events={events} />

@@ -20,19 +20,29 @@ const ALL = 200;
 
 export function HistoryTab({ stack }: TabProps) {
   const [limit, setLimit] = useState(FIRST_PAGE);
-  const query = useApi<readonly RunRecord[]>(stackPath(stack, 'history'), { params: { limit }, live: stack, pollMs: POLL_MS });
+  const query = useApi<readonly RunRecord[]>(stackPath(stack, 'history'), {
+    params: { limit },
+    live: stack,
+    pollMs: POLL_MS,
+  });
   return (
     <QueryView query={query}>
       {(runs) =>
         runs.length === 0 ? (
-          <EmptyState icon={History} title="No runs yet">Deploys, backups and restores appear here.</EmptyState>
+          <EmptyState icon={History} title="No runs yet">
+            Deploys, backups and restores appear here.
+          </EmptyState>
         ) : (
           <Panel title="History">
             <ol className="row-list history" aria-label="Runs">
-              {runs.map((run) => <Run key={run.id} run={run} />)}
+              {runs.map((run) => (
+                <Run key={run.id} run={run} />
+              ))}
             </ol>
             {limit === FIRST_PAGE && runs.length === limit && (
-              <Button variant="default" size="xs" mt="sm" onClick={() => setLimit(ALL)}>Show older runs</Button>
+              <Button variant="default" size="xs" mt="sm" onClick={() => setLimit(ALL)}>
+                Show older runs
+              </Button>
             )}
           </Panel>
         )
@@ -45,7 +55,9 @@ function Run({ run }: { readonly run: RunRecord }) {
   const { stack, operation, trigger, revision, startedAtMs, endedAtMs, outcome, message, changes, hooks = [] } = run;
   return (
     <li>
-      <span className="history-outcome"><OutcomeBadge outcome={outcome} /></span>
+      <span className="history-outcome">
+        <OutcomeBadge outcome={outcome} />
+      </span>
       <div className="history-run">
         <div className="history-title">
           <b>{operation}</b>
@@ -56,10 +68,16 @@ function Run({ run }: { readonly run: RunRecord }) {
             {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
           </span>
         </div>
-        {message && <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>{message}</div>}
+        {message && (
+          <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
+            {message}
+          </div>
+        )}
         {changes.length > 0 && (
           <ul className="plain-list dimmed">
-            {[...new Set(changes)].map((change) => <li key={change}>{change}</li>)}
+            {[...new Set(changes)].map((change) => (
+              <li key={change}>{change}</li>
+            ))}
           </ul>
         )}
         {hooks.length > 0 && (
@@ -68,7 +86,9 @@ function Run({ run }: { readonly run: RunRecord }) {
               const { tone, label } = describeOutcome(hook.outcome);
               return (
                 <a key={toHookRunId(hook)} href={stackHref(stack, `hooks/${toHookRunId(hook)}`)}>
-                  <StatusBadge plain tone={tone}>{hook.phase}: {label.toLowerCase()}</StatusBadge>
+                  <StatusBadge plain tone={tone}>
+                    {hook.phase}: {label.toLowerCase()}
+                  </StatusBadge>
                 </a>
               );
             })}

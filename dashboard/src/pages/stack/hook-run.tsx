@@ -64,12 +64,19 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
   const toNode = ({ name, isFinal, result }: DrawnState): GraphNode => {
     const { tone, label } = describeOutcome(result);
     const action = actions.find(({ state }) => state === name);
-    const marks = { className: 'graph-node', 'data-tone': tone, 'data-result': result, 'aria-current': name === run.state ? ('step' as const) : undefined };
+    const marks = {
+      className: 'graph-node',
+      'data-tone': tone,
+      'data-result': result,
+      'aria-current': name === run.state ? ('step' as const) : undefined,
+    };
     if (isFinal) {
       const content = (
         <div {...marks} data-final>
           <VisuallyHidden>{name === run.state ? 'Ended as' : 'Possible ending:'}</VisuallyHidden>
-          <StatusBadge plain tone={tone}>{describeOutcome(name).label}</StatusBadge>
+          <StatusBadge plain tone={tone}>
+            {describeOutcome(name).label}
+          </StatusBadge>
         </div>
       );
       return { id: name, width: 138, height: 36, content };
@@ -77,16 +84,32 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
     const title = action?.name ?? chart.states[name]?.description;
     const body = (
       <>
-        <b>{action && <span className="dimmed">{action.id} </span>}{title}</b>
-        <StatusBadge plain tone={tone}>{label}{action && action.tries > 0 && ` · ${formatDuration(action.durationMs)}`}</StatusBadge>
+        <b>
+          {action && <span className="dimmed">{action.id} </span>}
+          {title}
+        </b>
+        <StatusBadge plain tone={tone}>
+          {label}
+          {action && action.tries > 0 && ` · ${formatDuration(action.durationMs)}`}
+        </StatusBadge>
       </>
     );
     const content = action ? (
-      <button type="button" {...marks} title={title} aria-pressed={action === selected} tabIndex={action === selected ? 0 : -1} onClick={() => setChosen(action.id)} onKeyDown={moveFocus}>
+      <button
+        type="button"
+        {...marks}
+        title={title}
+        aria-pressed={action === selected}
+        tabIndex={action === selected ? 0 : -1}
+        onClick={() => setChosen(action.id)}
+        onKeyDown={moveFocus}
+      >
         {body}
       </button>
     ) : (
-      <div {...marks} title={title}>{body}</div>
+      <div {...marks} title={title}>
+        {body}
+      </div>
     );
     return { id: name, width, height: 54, content };
   };
@@ -100,9 +123,19 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
             {run.endedAtMs > 0 && `, took ${formatDuration(run.endedAtMs - run.startedAtMs)}`}
             {run.resumes > 0 && `, resumed ${plural(run.resumes, 'time')}`}
           </Text>
-          {message && <Text size="sm" className="toned wrap-anywhere" data-tone={describeOutcome(outcome).tone}>{message}</Text>}
-          {run.changed.map((change) => <Banner key={change} tone="warn" title={change} />)}
-          {run.isPartial && <Text size="sm" c="dimmed">An older version recorded this run, with only the actions that ran.</Text>}
+          {message && (
+            <Text size="sm" className="toned wrap-anywhere" data-tone={describeOutcome(outcome).tone}>
+              {message}
+            </Text>
+          )}
+          {run.changed.map((change) => (
+            <Banner key={change} tone="warn" title={change} />
+          ))}
+          {run.isPartial && (
+            <Text size="sm" c="dimmed">
+              An older version recorded this run, with only the actions that ran.
+            </Text>
+          )}
           <VisuallyHidden role="status">
             {current ? `Running action ${current.id}: ${current.name}` : `${phase}: ${describeOutcome(outcome).label}`}
           </VisuallyHidden>
@@ -114,29 +147,61 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
             focus={selected?.state}
           />
           {actions.length <= MAX_FULL_CHART_ACTIONS && (
-            <Switch size="xs" label="Show all transitions" checked={showAll} onChange={({ currentTarget }) => setShowAll(currentTarget.checked)} />
+            <Switch
+              size="xs"
+              label="Show all transitions"
+              checked={showAll}
+              onChange={({ currentTarget }) => setShowAll(currentTarget.checked)}
+            />
           )}
         </Stack>
       </Panel>
-      {selected && <ActionLog key={selected.id} action={selected} result={states.find(({ name }) => name === selected.state)?.result ?? selected.result} />}
+      {selected && (
+        <ActionLog
+          key={selected.id}
+          action={selected}
+          result={states.find(({ name }) => name === selected.state)?.result ?? selected.result}
+        />
+      )}
     </div>
   );
 }
 
 function ActionLog({ action, result }: { readonly action: HookActionProgress; readonly result: string }) {
   const { id, name, log, message, tries, branch, isTailOnly } = action;
-  const lines = useMemo(() => (log === '' ? [] : log.split('\n').map((line, key) => ({ key, text: cleanLogLine(line) }))), [log]);
-  const facts = [message, branch && `took the ${branch === 'yes' ? 'then' : 'else'} branch`, tries > 1 && `attempt ${tries}`].filter(Boolean);
+  const lines = useMemo(
+    () => (log === '' ? [] : log.split('\n').map((line, key) => ({ key, text: cleanLogLine(line) }))),
+    [log],
+  );
+  const facts = [
+    message,
+    branch && `took the ${branch === 'yes' ? 'then' : 'else'} branch`,
+    tries > 1 && `attempt ${tries}`,
+  ].filter(Boolean);
   return (
     <Panel title={`Action ${id}: ${name}`} actions={<OutcomeBadge outcome={result} />}>
       <Stack gap="xs">
-        {facts.length > 0 && <Text size="sm" className="wrap-anywhere">{facts.join(' · ')}</Text>}
+        {facts.length > 0 && (
+          <Text size="sm" className="wrap-anywhere">
+            {facts.join(' · ')}
+          </Text>
+        )}
         <LogView
           label="Action log"
           lines={lines}
-          placeholder={result === 'running' ? 'No output yet.' : action.result === 'pending' ? 'This action has not run.' : 'No output.'}
+          placeholder={
+            result === 'running'
+              ? 'No output yet.'
+              : action.result === 'pending'
+                ? 'This action has not run.'
+                : 'No output.'
+          }
         />
-        {isTailOnly && <Text size="sm" c="dimmed">These are the last lines. Only the latest run of a phase keeps its full log.</Text>}
+        {isTailOnly && (
+          <Text size="sm" c="dimmed">
+            These are the last lines. Only the latest run of a phase keeps its full log.
+          </Text>
+        )}
       </Stack>
     </Panel>
   );

@@ -33,7 +33,9 @@ export function HooksTab({ stack, item }: TabProps) {
                   return (
                     <a key={id} href={stackHref(stack, `hooks/${id}`)} aria-current={id === shownId || undefined}>
                       <b>{phase}</b>
-                      <StatusBadge plain tone={tone}>{label} · <RelativeTime ms={startedAtMs} /></StatusBadge>
+                      <StatusBadge plain tone={tone}>
+                        {label} · <RelativeTime ms={startedAtMs} />
+                      </StatusBadge>
                     </a>
                   );
                 })}

@@ -5,7 +5,8 @@ export const MAX_LOG_LINES = 2_000;
 const MAX_LINE_LENGTH = 4_096;
 
 /** Control sequences such as colours, strings such as window titles and links, and two-character escapes. */
-const ESCAPE_SEQUENCE = /(?:\u001b\[|\u009b)[0-?]*[ -/]*[@-~]|\u001b[\]PX^_][^\u0007\u001b]*(?:\u0007|\u001b\\)|\u001b[ -/]*[0-~]/g;
+const ESCAPE_SEQUENCE =
+  /(?:\u001b\[|\u009b)[0-?]*[ -/]*[@-~]|\u001b[\]PX^_][^\u0007\u001b]*(?:\u0007|\u001b\\)|\u001b[ -/]*[0-~]/g;
 
 /** Makes invisible characters visible, except for tabs. */
 export const escapeLine = (line: string): string =>

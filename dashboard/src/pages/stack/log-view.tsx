@@ -30,7 +30,15 @@ const Line = memo(({ line: { source, text }, search }: { readonly line: LogLine;
   return (
     <div className="log-line">
       {source && <span data-colour={pickColour(source)}>{source} </span>}
-      {start < 0 ? text : <>{text.slice(0, start)}<mark>{text.slice(start, end)}</mark>{text.slice(end)}</>}
+      {start < 0 ? (
+        text
+      ) : (
+        <>
+          {text.slice(0, start)}
+          <mark>{text.slice(start, end)}</mark>
+          {text.slice(end)}
+        </>
+      )}
     </div>
   );
 });
@@ -51,13 +59,19 @@ export function LogView({ label, lines, placeholder, search = '' }: Props) {
         aria-live="off"
         // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll the log
         tabIndex={0}
-        onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) => setAtEnd(scrollHeight - scrollTop - clientHeight < 24)}
+        onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) =>
+          setAtEnd(scrollHeight - scrollTop - clientHeight < 24)
+        }
       >
         {lines.length === 0 && <div className="log-placeholder">{placeholder}</div>}
-        {lines.map((line) => <Line key={line.key} line={line} search={search} />)}
+        {lines.map((line) => (
+          <Line key={line.key} line={line} search={search} />
+        ))}
       </div>
       {!isAtEnd && (
-        <Button size="xs" leftSection={<ArrowDown size={14} />} onClick={() => setAtEnd(true)}>Jump to the end</Button>
+        <Button size="xs" leftSection={<ArrowDown size={14} />} onClick={() => setAtEnd(true)}>
+          Jump to the end
+        </Button>
       )}
     </div>
   );

@@ -50,27 +50,50 @@ export function LogsTab({ stack }: TabProps) {
           value={search}
           onChange={({ currentTarget }) => setSearch(currentTarget.value)}
         />
-        <Switch label="Follow" checked={isFollowing} onChange={({ currentTarget }) => setFollowing(currentTarget.checked)} />
+        <Switch
+          label="Follow"
+          checked={isFollowing}
+          onChange={({ currentTarget }) => setFollowing(currentTarget.checked)}
+        />
       </div>
-      <ServiceLogs key={service} stack={stack} service={service} isFollowing={isFollowing && isVisible} containers={containers.join()} search={search.toLowerCase()} />
+      <ServiceLogs
+        key={service}
+        stack={stack}
+        service={service}
+        isFollowing={isFollowing && isVisible}
+        containers={containers.join()}
+        search={search.toLowerCase()}
+      />
     </Stack>
   );
 }
 
-function ServiceLogs({ stack, search, ...options }: Parameters<typeof useLogs>[1] & { readonly stack: string; readonly search: string }) {
+function ServiceLogs({
+  stack,
+  search,
+  ...options
+}: Parameters<typeof useLogs>[1] & { readonly stack: string; readonly search: string }) {
   const { lines, state, notes, error } = useLogs(stack, options);
   const shown = useMemo(() => lines.filter(({ text }) => text.toLowerCase().includes(search)), [lines, search]);
   if (lines.length === 0 && error instanceof ApiError && error.code === 'NOT_FOUND')
-    return <EmptyState icon={ScrollText} title="No logs">{error.message}</EmptyState>;
+    return (
+      <EmptyState icon={ScrollText} title="No logs">
+        {error.message}
+      </EmptyState>
+    );
   return (
     <>
       {error && <ErrorState title="Cannot follow the logs" error={error} />}
-      {notes.map((note) => <Banner key={note} tone="warn" title={note} />)}
+      {notes.map((note) => (
+        <Banner key={note} tone="warn" title={note} />
+      ))}
       <LogView
         label="Container logs"
         lines={shown}
         search={search}
-        placeholder={lines.length > 0 ? 'No line matches the search.' : state === 'connecting' ? 'Loading…' : 'No output yet.'}
+        placeholder={
+          lines.length > 0 ? 'No line matches the search.' : state === 'connecting' ? 'Loading…' : 'No output yet.'
+        }
       />
       <Text size="sm" c="dimmed">
         {search && `${shown.length} of `}

@@ -19,7 +19,8 @@ const OUTCOMES: Readonly<Record<string, Appearance>> = {
   unreached: { label: 'Not run', tone: 'neutral' },
 };
 
-export const describeOutcome = (outcome: string): Appearance => OUTCOMES[outcome] ?? { label: outcome, tone: 'neutral' };
+export const describeOutcome = (outcome: string): Appearance =>
+  OUTCOMES[outcome] ?? { label: outcome, tone: 'neutral' };
 
 export function OutcomeBadge({ outcome }: { readonly outcome: string }) {
   const { tone, label } = describeOutcome(outcome);
@@ -37,7 +38,13 @@ export const CommitId = ({ id }: { readonly id: string }) => (
 /** Shows the parts of a help text that are in backticks as code. */
 export function HelpText({ text }: { readonly text: string }) {
   return text.split('`').map((part, index) =>
-    // biome-ignore lint/suspicious/noArrayIndexKey: the parts have no identity but their position
-    index % 2 === 1 ? <code key={index} className="inline-code">{part}</code> : part,
+    index % 2 === 1 ? (
+      // biome-ignore lint/suspicious/noArrayIndexKey: the parts have no identity but their position
+      <code key={index} className="inline-code">
+        {part}
+      </code>
+    ) : (
+      part
+    ),
   );
 }

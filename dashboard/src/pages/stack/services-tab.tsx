@@ -26,7 +26,8 @@ function describeInstance({ state, health, exitCode, error }: ServiceInstance, i
 
 function describeService({ running, replicas, isOneShot, instances }: ServiceStatus): Appearance {
   const states = instances.map((instance) => describeInstance(instance, isOneShot));
-  if (states.length > 0 && states.every(({ label }) => label === 'completed')) return { label: 'Completed', tone: 'good' };
+  if (states.length > 0 && states.every(({ label }) => label === 'completed'))
+    return { label: 'Completed', tone: 'good' };
   if (replicas === 0 && running === 0) return { label: 'Scaled to 0', tone: 'neutral' };
   const isWell = running >= replicas && states.every(({ tone }) => tone !== 'bad');
   return { label: `${running}/${replicas} running`, tone: isWell ? 'good' : running === 0 ? 'bad' : 'warn' };
@@ -42,7 +43,15 @@ const formatPorts = (ports: readonly PublishedPort[]): readonly string[] => [
   ),
 ];
 
-function ServiceCard({ stack, service, isObserved }: { readonly stack: string; readonly service: ServiceStatus; readonly isObserved: boolean }) {
+function ServiceCard({
+  stack,
+  service,
+  isObserved,
+}: {
+  readonly stack: string;
+  readonly service: ServiceStatus;
+  readonly isObserved: boolean;
+}) {
   const { name, image, instances, isOneShot } = service;
   const { tone, label } = isObserved ? describeService(service) : ({ tone: 'neutral', label: 'Unknown' } as const);
   const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
@@ -53,7 +62,13 @@ function ServiceCard({ stack, service, isObserved }: { readonly stack: string; r
         <dt>Image</dt>
         <dd className="mono">{image}</dd>
         <dt>Ports</dt>
-        <dd>{ports.length === 0 ? <span className="dimmed">None published</span> : <span className="mono">{ports.join(', ')}</span>}</dd>
+        <dd>
+          {ports.length === 0 ? (
+            <span className="dimmed">None published</span>
+          ) : (
+            <span className="mono">{ports.join(', ')}</span>
+          )}
+        </dd>
       </dl>
       {instances.length > 0 && (
         <ul className="row-list instances" aria-label={`Containers of ${name}`}>
@@ -63,16 +78,32 @@ function ServiceCard({ stack, service, isObserved }: { readonly stack: string; r
               <li key={instance.id}>
                 <span className="mono grow">{instance.name}</span>
                 {instance.swarmNode && <span className="dimmed">on {instance.swarmNode}</span>}
-                {instance.createdAtMs !== null && <span className="dimmed">created <RelativeTime ms={instance.createdAtMs} /></span>}
-                <StatusBadge plain tone={state.tone}>{state.label}</StatusBadge>
-                {!instance.image.startsWith(image) && <span className="whole-row dimmed">runs <span className="mono">{instance.image}</span></span>}
-                {instance.error && <span className="whole-row toned" data-tone="bad">{instance.error}</span>}
+                {instance.createdAtMs !== null && (
+                  <span className="dimmed">
+                    created <RelativeTime ms={instance.createdAtMs} />
+                  </span>
+                )}
+                <StatusBadge plain tone={state.tone}>
+                  {state.label}
+                </StatusBadge>
+                {!instance.image.startsWith(image) && (
+                  <span className="whole-row dimmed">
+                    runs <span className="mono">{instance.image}</span>
+                  </span>
+                )}
+                {instance.error && (
+                  <span className="whole-row toned" data-tone="bad">
+                    {instance.error}
+                  </span>
+                )}
               </li>
             );
           })}
         </ul>
       )}
-      <Anchor size="sm" href={`${stackHref(stack, 'logs')}?service=${encodeURIComponent(name)}`}>Logs of {name}</Anchor>
+      <Anchor size="sm" href={`${stackHref(stack, 'logs')}?service=${encodeURIComponent(name)}`}>
+        Logs of {name}
+      </Anchor>
     </Panel>
   );
 }
@@ -86,11 +117,15 @@ export function ServicesTab({ stack, status: { conditions } }: TabProps) {
             {error && (
               <Banner tone="warn" title="Cannot read the containers: these are the services of the last deploy">
                 {error.code}: {error.message}
-                <div><HelpText text={error.help} /></div>
+                <div>
+                  <HelpText text={error.help} />
+                </div>
               </Banner>
             )}
             {services.length === 0 ? (
-              <EmptyState icon={Boxes} title="No services are deployed">The Diff tab shows what a deploy would create.</EmptyState>
+              <EmptyState icon={Boxes} title="No services are deployed">
+                The Diff tab shows what a deploy would create.
+              </EmptyState>
             ) : (
               <div className="service-cards">
                 {services.map((service) => (
@@ -110,7 +145,9 @@ export function ServicesTab({ stack, status: { conditions } }: TabProps) {
                 <span>{status}</span>
                 <span>{reason}</span>
                 <span className="dimmed grow">{message}</span>
-                <span className="dimmed"><RelativeTime ms={sinceMs} /></span>
+                <span className="dimmed">
+                  <RelativeTime ms={sinceMs} />
+                </span>
               </li>
             ))}
           </ul>

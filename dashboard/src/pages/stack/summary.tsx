@@ -47,8 +47,7 @@ function ProblemBanner({ stack, problem }: { readonly stack: string; readonly pr
       action={tab && <BannerLink href={stackHref(stack, tab)}>Show {tab}</BannerLink>}
     >
       <div>
-        {message}{' '}
-        {/* A screen reader would read the alert again whenever the age changes. */}
+        {message} {/* A screen reader would read the alert again whenever the age changes. */}
         <span className="dimmed" aria-live="off">
           (<RelativeTime ms={sinceMs} />)
         </span>
@@ -60,7 +59,15 @@ function ProblemBanner({ stack, problem }: { readonly stack: string; readonly pr
   );
 }
 
-function Fact({ label, note, children }: { readonly label: string; readonly note?: ReactNode; readonly children: ReactNode }) {
+function Fact({
+  label,
+  note,
+  children,
+}: {
+  readonly label: string;
+  readonly note?: ReactNode;
+  readonly children: ReactNode;
+}) {
   return (
     <div>
       <dt>{label}</dt>
@@ -71,13 +78,13 @@ function Fact({ label, note, children }: { readonly label: string; readonly note
 }
 
 export function StackSummary({ status }: { readonly status: StackStatus }) {
-  const { name: stack, node, applied, lastRun, holds, backup } = status;
+  const { name: stack, node, applied, lastRun, holds, backup, conditions } = status;
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
   const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.commit : null;
   const runningHook = useHookRuns(stack).data?.find(({ outcome }) => outcome === 'running');
-  const state = describeStack({ conditions: status.conditions, revision: applied?.revision ?? null });
-  const target = findCondition(status, 'Ready')?.revision;
+  const state = describeStack({ conditions, revision: applied?.revision ?? null });
+  const target = findCondition({ conditions }, 'Ready')?.revision;
   // A hold on one service, or one that the controller has yet to notice, is not the stack's problem.
   const otherHolds = holds.filter(({ service }) => service !== '' || problem?.level !== 'info');
   const holdEndMs = holds.find(({ untilMs }) => untilMs > 0)?.untilMs;
@@ -87,7 +94,11 @@ export function StackSummary({ status }: { readonly status: StackStatus }) {
       {problem && <ProblemBanner stack={stack} problem={problem} />}
       {!overview.isPending &&
         otherHolds.map(({ kind, service, reason }) => (
-          <Banner key={`${kind}/${service}`} tone="paused" title={`${service ? `Service ${service}` : 'The stack'} is ${kind}`}>
+          <Banner
+            key={`${kind}/${service}`}
+            tone="paused"
+            title={`${service ? `Service ${service}` : 'The stack'} is ${kind}`}
+          >
             {reason}
           </Banner>
         ))}
@@ -108,7 +119,7 @@ export function StackSummary({ status }: { readonly status: StackStatus }) {
         />
       )}
       <Paper component="dl" withBorder className="stack-facts">
-        <Fact label="Health" note={state.health !== 'healthy' && findCondition(status, 'Healthy')?.message}>
+        <Fact label="Health" note={state.health !== 'healthy' && findCondition({ conditions }, 'Healthy')?.message}>
           <StatusBadge tone={HEALTH[state.health].tone}>{HEALTH[state.health].label}</StatusBadge>
         </Fact>
         <Fact
@@ -117,30 +128,65 @@ export function StackSummary({ status }: { readonly status: StackStatus }) {
             <>
               {state.sync !== 'synced' && (
                 <Anchor inherit href={stackHref(stack, 'diff')} underline="always">
-                  {target && target !== applied?.revision ? <>Compare with <CommitId id={target} /></> : 'Compare with git'}
+                  {target && target !== applied?.revision ? (
+                    <>
+                      Compare with <CommitId id={target} />
+                    </>
+                  ) : (
+                    'Compare with git'
+                  )}
                 </Anchor>
               )}
-              {holdEndMs && <div>Resumes <RelativeTime ms={holdEndMs} /></div>}
+              {holdEndMs && (
+                <div>
+                  Resumes <RelativeTime ms={holdEndMs} />
+                </div>
+              )}
             </>
           }
         >
           <StatusBadge tone={SYNC[state.sync].tone}>{SYNC[state.sync].label}</StatusBadge>
         </Fact>
         <Fact label="Node" note={applied && (applied.runtime === 'swarm' ? 'Swarm' : 'Compose')}>
-          <Anchor inherit href="#/nodes">{node}</Anchor>
+          <Anchor inherit href="#/nodes">
+            {node}
+          </Anchor>
         </Fact>
-        <Fact label="Last run" note={lastRun && <>{lastRun.operation}, <RelativeTime ms={lastRun.startedAtMs} /></>}>
+        <Fact
+          label="Last run"
+          note={
+            lastRun && (
+              <>
+                {lastRun.operation}, <RelativeTime ms={lastRun.startedAtMs} />
+              </>
+            )
+          }
+        >
           {lastRun ? (
-            <StatusBadge plain tone={describeOutcome(lastRun.outcome).tone}>{describeOutcome(lastRun.outcome).label}</StatusBadge>
+            <StatusBadge plain tone={describeOutcome(lastRun.outcome).tone}>
+              {describeOutcome(lastRun.outcome).label}
+            </StatusBadge>
           ) : (
             'None'
           )}
         </Fact>
         <Fact
           label="Deployed commit"
-          note={applied && <>{commit && `${commit.author} · `}deployed <RelativeTime ms={applied.atMs} /></>}
+          note={
+            applied && (
+              <>
+                {commit && `${commit.author} · `}deployed <RelativeTime ms={applied.atMs} />
+              </>
+            )
+          }
         >
-          {applied ? <><CommitId id={applied.revision} /> <bdi>{commit?.subject}</bdi></> : 'Never deployed'}
+          {applied ? (
+            <>
+              <CommitId id={applied.revision} /> <bdi>{commit?.subject}</bdi>
+            </>
+          ) : (
+            'Never deployed'
+          )}
         </Fact>
       </Paper>
     </>
