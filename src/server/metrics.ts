@@ -1,5 +1,5 @@
 // Serves /metrics in the Prometheus text format. docs/metrics.md lists the metrics.
-import { Gauge, Histogram, Registry } from 'prom-client';
+import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { Metrics, StackMetrics } from '../app/system/metrics.ts';
 import type { Router, ServerContext } from './context.ts';
 
@@ -109,10 +109,18 @@ export function mountMetrics(router: Router, context: ServerContext): void {
     const registry = new Registry();
     for (const [name, { help, labelNames = [], read }] of Object.entries(GAUGES)) {
       const samples = read(metrics, context).filter(([value]) => value !== null);
-      if (samples.length === 0) continue;
+      // A gauge without labels would default to 0.
+      if (samples.length === 0 && labelNames.length === 0) continue;
       const gauge = new Gauge({ name: `windlass_${name}`, help, labelNames, registers: [registry] });
       for (const [value, labels = {}] of samples) gauge.set(labels, Number(value));
     }
+    const dropped = new Counter({
+      name: 'windlass_notifications_dropped_total',
+      help: 'Notifications that were given up.',
+      labelNames: ['receiver'],
+      registers: [registry],
+    });
+    for (const receiver of metrics.receivers) dropped.inc({ receiver: receiver.name }, receiver.dropped);
     for (const histogram of Object.values(histograms)) registry.registerMetric(histogram);
     return registry.metrics();
   };

@@ -28,7 +28,7 @@ export interface Metrics {
   readonly stacks: readonly StackMetrics[];
   /** The number of requests in each state that is not final. */
   readonly pendingRequests: Readonly<Record<string, number>>;
-  readonly receivers: readonly { readonly name: string; readonly queued: number }[];
+  readonly receivers: readonly { readonly name: string; readonly queued: number; readonly dropped: number }[];
 }
 
 export function collectMetrics(ctx: OperationContext): Metrics {
@@ -56,7 +56,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
             : null,
         };
       }),
-    receivers: listReceiverStatuses(ctx.deps).map(({ name, queued }) => ({ name, queued })),
+    receivers: listReceiverStatuses(ctx.deps).map(({ name, queued, dropped }) => ({ name, queued, dropped })),
     pendingRequests: Object.fromEntries(
       REQUEST_STATES.filter((name) => !isTerminal(name)).map((name) => [
         name,
