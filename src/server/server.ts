@@ -32,7 +32,7 @@ export interface StartOptions
 export interface RunningServer {
   /** For example `http://127.0.0.1:8470` or `unix:/run/windlass/api.sock`. */
   readonly url: string;
-  /** Ends the streams, waits for the handlers that are running, and closes all connections. */
+  /** Ends the streams, waits for the running actions, and closes all connections. */
   close(): Promise<void>;
 }
 
@@ -62,11 +62,12 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const server: Server = settings.tls
     ? createTlsServer(settings.tls, { ...httpOptions, handshakeTimeout: limits.headersMs }, { log, hide })
     : createServer(httpOptions);
-  const handlers = new Set<Promise<Response>>();
+  /** The handlers that may change something, with their requests. */
+  const actions = new Map<Promise<Response>, { readonly complete: boolean }>();
   const respond = getRequestListener(
     (request, env) => {
-      const handler = Promise.resolve(router.fetch(request, env)).finally(() => handlers.delete(handler));
-      handlers.add(handler);
+      const handler = Promise.resolve(router.fetch(request, env)).finally(() => actions.delete(handler));
+      if (request.method === 'POST') actions.set(handler, env.incoming);
       return handler;
     },
     // The rest of the controller uses the standard Request and Response. HTTP/1.0 health checks send no host.
@@ -99,10 +100,13 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     async close() {
       closing.abort();
       const closed = new Promise((resolve) => server.close(resolve));
+      // A running action, such as a backup, still gets its response. A stalled upload or read must not delay the exit.
+      await Promise.allSettled([...actions].flatMap(([handler, { complete }]) => (complete ? handler : [])));
       const timer = setTimeout(() => connections.destroyAll(), CLOSE_GRACE_MS);
-      // An action, such as a backup, must end before the state is closed.
-      await Promise.allSettled([closed, ...handlers]);
+      await closed;
       clearTimeout(timer);
+      // The caller closes the state next.
+      await Promise.allSettled(actions.keys());
     },
   };
 }

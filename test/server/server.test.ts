@@ -7,7 +7,13 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { EventStream } from '../../src/server/context.ts';
 import { RateLimiter } from '../../src/server/rate-limiter.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
-import { OPERATOR_TOKEN, READ_ONLY_TOKEN, startTestServer, type TestServer, type TestServerOptions } from './test-server.ts';
+import {
+  OPERATOR_TOKEN,
+  READ_ONLY_TOKEN,
+  startTestServer,
+  type TestServer,
+  type TestServerOptions,
+} from './test-server.ts';
 
 const WAIT = { timeout: 20_000 };
 const AUTHORIZATION = `Authorization: Bearer ${OPERATOR_TOKEN}\r\n`;
@@ -217,13 +223,37 @@ describe('a stream', () => {
     expect(text).toBe(': connected\n\nevent: log\nid: 1 retry: 1\ndata: a\ndata: \ndata: b\n\n');
   });
 
-  it.each([{}, { streamBufferBytes: 2 ** 30, stalledMs: 50 }])('drops a client that does not read: %j', async (limits) => {
-    await start({ limits });
-    await send(`GET /api/test/stream HTTP/1.1\r\nHost: x\r\n${AUTHORIZATION}\r\n`);
-    await vi.waitFor(() => expect(streams).toHaveLength(1), WAIT);
-    for (let count = 0; count < 32; count++) streams[0]?.send({ data: 'x'.repeat(2 ** 20) });
-    await vi.waitFor(() => expect(streams[0]?.signal.aborted).toBe(true), WAIT);
+  it.each([{}, { streamBufferBytes: 2 ** 30, stalledMs: 50 }])(
+    'drops a client that does not read: %j',
+    async (limits) => {
+      await start({ limits });
+      await send(`GET /api/test/stream HTTP/1.1\r\nHost: x\r\n${AUTHORIZATION}\r\n`);
+      await vi.waitFor(() => expect(streams).toHaveLength(1), WAIT);
+      for (let count = 0; count < 32; count++) streams[0]?.send({ data: 'x'.repeat(2 ** 20) });
+      await vi.waitFor(() => expect(streams[0]?.signal.aborted).toBe(true), WAIT);
+    },
+  );
+});
+
+it('finishes a running action at shutdown, and waits for neither a read nor an upload that hangs', async () => {
+  const finished = Promise.withResolvers<Response>();
+  let started = 0;
+  server = await startTestServer(sim, {
+    mount: (router) =>
+      router.all('/api/test/wait', (request) => {
+        started++;
+        return request.req.method === 'POST' ? finished.promise : new Promise<Response>(() => {});
+      }),
   });
+  const head = `/api/test/wait HTTP/1.1\r\nHost: x\r\n${AUTHORIZATION}`;
+  await send(`POST ${head}Content-Length: 5\r\n\r\n`);
+  await send(`GET ${head}\r\n`);
+  const action = server.fetch('/api/test/wait', { method: 'POST' });
+  await vi.waitFor(() => expect(started).toBe(2), WAIT);
+  const closing = server.close();
+  finished.resolve(new Response('done'));
+  expect(await (await action).text()).toBe('done');
+  await closing;
 });
 
 describe('the dashboard', () => {

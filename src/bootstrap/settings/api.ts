@@ -17,8 +17,14 @@ export function parseApi(api: Controller['api'] = {}, listenFlag: string | undef
   if (api.tls && 'path' in listen)
     throw new UsageError('windlass.yaml: api.tls needs a TCP address: remove it, or listen on HOST:PORT');
   const operator = findSecret('api.tokenFile', api.tokenFile, ['WINDLASS_API_TOKEN', 'WINDLASS_API_TOKEN_FILE']);
-  const readOnly = findSecret('api.readOnlyTokenFile', api.readOnlyTokenFile, ['WINDLASS_API_READ_ONLY_TOKEN', 'WINDLASS_API_READ_ONLY_TOKEN_FILE']);
-  const webhookSecret = findSecret('api.webhookSecretFile', api.webhookSecretFile, ['WINDLASS_WEBHOOK_SECRET', 'WINDLASS_WEBHOOK_SECRET_FILE']);
+  const readOnly = findSecret('api.readOnlyTokenFile', api.readOnlyTokenFile, [
+    'WINDLASS_API_READ_ONLY_TOKEN',
+    'WINDLASS_API_READ_ONLY_TOKEN_FILE',
+  ]);
+  const webhookSecret = findSecret('api.webhookSecretFile', api.webhookSecretFile, [
+    'WINDLASS_WEBHOOK_SECRET',
+    'WINDLASS_WEBHOOK_SECRET_FILE',
+  ]);
   const tokens: TokenSettings[] = [];
   if (operator) tokens.push({ name: 'operator', role: 'operator', source: operator });
   if (readOnly) tokens.push({ name: 'read-only', role: 'read-only', source: readOnly });
@@ -36,7 +42,11 @@ export function parseApi(api: Controller['api'] = {}, listenFlag: string | undef
   };
 }
 
-function findSecret(setting: string, file: string | undefined, [variable, fileVariable]: readonly [string, string]): SecretSource | null {
+function findSecret(
+  setting: string,
+  file: string | undefined,
+  [variable, fileVariable]: readonly [string, string],
+): SecretSource | null {
   if (file !== undefined) return { setting, file: resolve(file) };
   const variableFile = process.env[fileVariable];
   if (variableFile) return { setting: fileVariable, file: resolve(variableFile) };
