@@ -28,5 +28,5 @@ function install(packages: readonly string[]): void {
 
 const missing = Object.entries(PACKAGES).flatMap(([program, name]) => (isOnPath(program) ? [] : [name]));
 if (process.argv.includes('--browser') && !process.env['WINDLASS_CHROMIUM'] && !isOnPath('chromium'))
-  missing.push('chromium', 'fonts-liberation');
+  missing.push('chromium', 'fonts-dejavu-core');
 if (missing.length > 0) install(missing);
