@@ -14,7 +14,7 @@ try {
   const browser = await launchBrowser();
   try {
     const { page, problems } = await openPage(browser, sample, '/');
-    await page.setViewportSize({ width: 1280, height: 760 });
+    await page.setViewportSize({ width: 1280, height: 644 });
     await page.getByRole('table').getByText('HookFailed').waitFor();
     await page.getByRole('region', { name: 'Recent events' }).getByRole('listitem').first().waitFor();
     if (problems.length > 0) throw new Error(problems.join('\n'));

@@ -97,8 +97,14 @@ export class SampleFleet {
   }
 
   /** Runs the CLI on the controller's state and returns its standard output. Rejects unless it exits with 0. */
-  windlass(...args: string[]): Promise<string> {
-    return this.#run(this.folder, process.execPath, PROGRAM, ...args);
+  async windlass(...args: string[]): Promise<string> {
+    for (let attempt = 1; ; attempt++)
+      try {
+        return await this.#run(this.folder, process.execPath, PROGRAM, ...args);
+      } catch (error) {
+        // The controller works on the same stacks, and may have one locked for a moment.
+        if (attempt === 10 || !String(error).includes('LOCK_HELD')) throw error;
+      }
   }
 
   /** Commits and pushes files. Paths are relative to the repository's root. */
