@@ -6,8 +6,11 @@ import type { ReceiverFilter, ReceiverKind } from '../core/notify/receiver-setti
 export type SendResult =
   /** `warning` names the recipients of an e-mail that the server rejected while it accepted others. */
   | { readonly outcome: 'delivered'; readonly warning?: string }
-  /** `afterMs` is the wait that the receiver asked for, at most one day. */
-  | { readonly outcome: 'retry'; readonly detail: string; readonly afterMs?: number }
+  /**
+   * `afterMs` is the least wait before the next attempt, at most one day. `mayBeRefusal` marks a response that may
+   * concern only this message, which must then not hold up the queue for long.
+   */
+  | { readonly outcome: 'retry'; readonly detail: string; readonly afterMs?: number; readonly mayBeRefusal?: true }
   /** Sending the same message again would not help. */
   | { readonly outcome: 'refused'; readonly detail: string };
 

@@ -106,9 +106,9 @@ describe('ntfy', () => {
     ]);
   });
 
-  it('refuses a wrong token', async () => {
+  it('retries after a wrong token', async () => {
     const tokenFile = writeTemporary(`tk_${'x'.repeat(29)}`);
-    expect(await send({ kind: 'ntfy', url: `${ntfy.url}/denied`, tokenFile })).toMatchObject({ outcome: 'refused' });
+    expect(await send({ kind: 'ntfy', url: `${ntfy.url}/denied`, tokenFile })).toMatchObject({ outcome: 'retry' });
     expect(await ntfy.list('denied')).toEqual([]);
   });
 });
@@ -140,7 +140,8 @@ describe('e-mail', () => {
     const settings = { ...MAIL, url: `smtp://127.0.0.1:${sink.port}` };
     const login = { username: 'ops', passwordFile: writeTemporary('a-wrong-password'), caFile: certFile };
     expect(await send({ ...settings, ...login })).toEqual({
-      outcome: 'refused',
+      outcome: 'retry',
+      afterMs: 180_000,
       detail: expect.stringContaining('535'),
     });
     expect(await send({ ...settings, starttls: false })).toEqual({ outcome: 'delivered' });

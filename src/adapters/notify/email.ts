@@ -8,6 +8,8 @@ import type { Attempt, Sender } from './attempt.ts';
 
 const MAX_TEXT_LENGTH = 16_000;
 const MAX_RESPONSE_BYTES = 16 * 1024;
+/** Mail servers ban an address after a few failed logins within minutes. */
+const LOGIN_RETRY_MS = 3 * 60_000;
 
 interface SmtpError extends Error {
   readonly code?: string;
@@ -66,6 +68,13 @@ function classifyError({ code, responseCode, response = '', message }: SmtpError
     const help = /certificate/i.test(message) ? '; for a private CA, set `caFile`' : '';
     return { outcome: 'retry', detail: `the SMTP connection failed: ${attempt.quote(message)}${help}` };
   }
-  const subject = code === 'ETLS' ? 'STARTTLS is required, but the server responded with' : 'SMTP';
-  return { outcome: responseCode >= 500 ? 'refused' : 'retry', detail: `${subject} ${attempt.quote(response)}` };
+  // TLS and the login fail for every message alike, and the operator can repair them while the messages wait.
+  if (code === 'ETLS')
+    return {
+      outcome: 'retry',
+      detail: `STARTTLS is required, but the server responded with ${attempt.quote(response)}`,
+    };
+  const detail = `SMTP ${attempt.quote(response)}`;
+  if (code === 'EAUTH' || responseCode === 530) return { outcome: 'retry', detail, afterMs: LOGIN_RETRY_MS };
+  return { outcome: responseCode >= 500 ? 'refused' : 'retry', detail };
 }

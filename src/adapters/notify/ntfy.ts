@@ -1,5 +1,7 @@
 // Publishes a notification to an ntfy topic, as plain text.
+import { isRecovery } from '../../core/notify/notification.ts';
 import { formatDetails, formatTitle } from '../../core/notify/plain-text.ts';
+import { redactor } from '../process/redact.ts';
 import type { Attempt, Sender } from './attempt.ts';
 import { post } from './post.ts';
 
@@ -10,12 +12,12 @@ const PRIORITIES = { info: 2, warning: 3, error: 4 } as const;
 const TAGS = { info: 'information_source', warning: 'warning', error: 'rotating_light', resolved: 'white_check_mark' };
 
 export const sendNtfy: Sender = async (notification, attempt) => {
-  const { level, status, url } = notification;
+  const { level, url } = notification;
   const headers = {
     'Content-Type': 'text/plain; charset=utf-8',
     'X-Title': encodeHeader(formatTitle(notification)),
     'X-Priority': String(attempt.settings.priority?.[level] ?? PRIORITIES[level]),
-    'X-Tags': TAGS[status === 'resolved' ? status : level],
+    'X-Tags': TAGS[isRecovery(notification) ? 'resolved' : level],
     ...(url && { 'X-Click': encodeHeader(url) }),
     ...(await readAuthorization(attempt)),
   };
@@ -33,5 +35,8 @@ async function readAuthorization(attempt: Attempt): Promise<{ Authorization?: st
   if (token) return { Authorization: `Bearer ${token}` };
   const password = await attempt.readSecret('passwordFile');
   if (!password) return {};
-  return { Authorization: `Basic ${Buffer.from(`${attempt.settings.username}:${password}`).toString('base64')}` };
+  const credentials = Buffer.from(`${attempt.settings.username}:${password}`).toString('base64');
+  // A proxy may repeat the header in its error.
+  redactor.add(credentials);
+  return { Authorization: `Basic ${credentials}` };
 }

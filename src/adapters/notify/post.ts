@@ -6,7 +6,8 @@ import { findProxyProblem, openRequest } from '../http/outbound.ts';
 import { type Attempt, SettingsError, TIMEOUT_MS } from './attempt.ts';
 
 const MAX_RESPONSE_BYTES = 16 * 1024;
-const TRANSIENT_STATUSES = new Set([408, 425, 429]);
+/** A rejected login is among them, because the operator can correct the token while the message waits. */
+const RETRIED_STATUSES = new Set([401, 403, 407, 408, 425, 429]);
 /** Traefik responds with this while the container behind it restarts, for example during a deploy of ntfy. */
 const PROXY_NOT_FOUND = '404 page not found';
 
@@ -46,12 +47,17 @@ async function classifyResponse(response: IncomingMessage, attempt: Attempt): Pr
     (value) => typeof value === 'string',
   );
   const detail = `HTTP ${status}${reason ? `: ${attempt.quote(reason)}` : ''}`;
-  if (status < 500 && !TRANSIENT_STATUSES.has(status) && text !== PROXY_NOT_FOUND)
-    return { outcome: 'refused', detail };
+  if (status < 500 && !RETRIED_STATUSES.has(status) && text !== PROXY_NOT_FOUND) return { outcome: 'refused', detail };
   const afterMs =
     parseRetryAfter(response.headers['retry-after'] ?? '', attempt.nowMs) ??
     parseRetryAfter(typeof fields['retry_after'] === 'number' ? String(fields['retry_after']) : '', attempt.nowMs);
-  return { outcome: 'retry', detail, ...(afterMs === null ? {} : { afterMs }) };
+  // A web application firewall also responds with 403, to a message whose text it blocks.
+  return {
+    outcome: 'retry',
+    detail,
+    ...(afterMs !== null && { afterMs }),
+    ...(status === 403 && { mayBeRefusal: true }),
+  };
 }
 
 /** The status decides the outcome, so a body that is too long or breaks off only loses its explanation. */

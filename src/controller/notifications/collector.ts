@@ -1,5 +1,5 @@
 // Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
-import type { Draft, Finding, Problem } from '../../core/notify/problem.ts';
+import { clear, type Draft, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
 import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
 import { plural } from '../../core/plural.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
@@ -22,8 +22,8 @@ const MAX_EVENTS = 20_000;
 const BACKUPS_PER_ROUND = 20;
 const BACKUP_EVENTS = new Set(['BackupFailed', 'BackedUp', 'DrillFailed', 'DrillPartial', 'Drilled']);
 const COMMIT_TIMEOUT_MS = 2_000;
-/** A single pass cannot wait, so only an outage must also be seen by a later pass. */
-const OUTAGE_TOPICS = new Set(['node', 'source', 'vault']);
+/** A database may be locked for a moment. */
+const UNREADABLE_DELAY_MS = 30_000;
 
 export interface Channel extends Recipient {
   readonly name: string;
@@ -107,17 +107,33 @@ export class Collector {
     const findings = new Map<string, Finding>();
     const observation: Observation = { scope: this.#scope, problems: this.#problems, events, findings, notices: [] };
     observeEvents(observation);
-    observeStacks(observation);
-    observeFleet(observation, nodes, pollMs);
-    observeBackups(observation, this.#selectBackupStacks(events));
-    observeReplicas(observation);
-    const finishedRequests = this.#requests.observe(observation);
+    this.#observePart('stacks', findings, () => observeStacks(observation));
+    this.#observePart('fleet', findings, () => observeFleet(observation, nodes, pollMs));
+    this.#observePart('backups', findings, () => observeBackups(observation, this.#selectBackupStacks(events)));
+    this.#observePart('replicas', findings, () => observeReplicas(observation));
+    const finishedRequests = this.#observePart('requests', findings, () => this.#requests.observe(observation)) ?? [];
     observeRemovals(observation);
-    if (isSinglePass)
-      for (const [key, finding] of findings)
-        if (finding.state === 'clear' || !OUTAGE_TOPICS.has(finding.content.topic))
-          findings.set(key, { ...finding, delayMs: 0 });
+    // A single pass cannot wait, and the next one may be a day away.
+    if (isSinglePass) for (const [key, finding] of findings) findings.set(key, { ...finding, delayMs: 0 });
     return { findings, notices: observation.notices, finishedRequests };
+  }
+
+  /** A part that cannot be read is a problem itself. Its open problems stay open, and the other parts are reported. */
+  #observePart<T>(part: string, findings: Map<string, Finding>, observe: () => T): T | null {
+    const key = toProblemKey('unreadable', part);
+    const subject = `the state of the ${part}`;
+    try {
+      const result = observe();
+      const content = { topic: 'notify', reason: 'Recovered', title: `${subject} can be read again`, message: '' };
+      findings.set(key, clear(content));
+      return result;
+    } catch (error) {
+      if (!this.#problems.has(key)) this.#scope.reporter.logInternalError(`notify: reading ${subject}`, error);
+      const message = `${error instanceof Error ? error.message : error}\nrun \`windlass doctor\``;
+      const content = { topic: 'notify', reason: 'StateUnreadable', title: `${subject} cannot be read`, message };
+      findings.set(key, failing({ ...content, level: 'error' }, UNREADABLE_DELAY_MS));
+      return null;
+    }
   }
 
   #selectBackupStacks(events: readonly StackEvent[]): ReadonlySet<string> {

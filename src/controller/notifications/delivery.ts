@@ -9,6 +9,8 @@ import type { Receiver, SendResult } from '../../ports/receiver.ts';
 import type { ControllerScope } from '../scope.ts';
 
 const MAX_RETRY_AFTER_MS = 3600_000;
+/** A message that the receiver may have refused for its content is retried until it is this old. */
+const POSSIBLE_REFUSAL_MS = 3600_000;
 /** A receiver that people read gets this many messages within the window. More are summarised. */
 const MAX_BURST = 10;
 const BURST_WINDOW_MS = 60_000;
@@ -123,10 +125,11 @@ export class Delivery {
       return;
     }
     const detail = deps.redact(result.detail);
-    if (result.outcome === 'refused') {
+    const ageMs = nowMs - Date.parse(entry.notification.time);
+    if (result.outcome === 'refused' || (result.mayBeRefusal && ageMs > POSSIBLE_REFUSAL_MS)) {
       this.#outbox.recordRefusal(entry, detail, nowMs);
       this.#warn(`dropped "${title}", which the receiver refused: ${detail}`);
-      // A wrong token refuses every message, and must not empty a long queue at full speed.
+      // A deleted webhook refuses every message, and must not empty a long queue at full speed.
       this.#backOff(0);
       return;
     }

@@ -38,11 +38,14 @@ function findBackupFinding(ctx: OperationContext, stack: string): Finding | null
     reason,
     message,
   });
-  if (status?.failing)
-    return failing({ ...describe('backup failed', 'BackupFailed', status.failing.message), level: 'error' });
+  if (status?.failing) {
+    const content = describe('backup failed', 'BackupFailed', status.failing.message);
+    return { ...failing({ ...content, level: 'error' }), stage: 'failed' };
+  }
   if (status?.overdueSinceMs) {
     const message = `the backup of ${new Date(status.overdueSinceMs).toISOString()} has not run`;
-    return failing({ ...describe('backup overdue', 'BackupOverdue', message), level: 'error' }, OVERDUE_DELAY_MS);
+    const content = describe('backup overdue', 'BackupOverdue', message);
+    return { ...failing({ ...content, level: 'error' }, OVERDUE_DELAY_MS), stage: 'overdue' };
   }
   // A running backup is not overdue, but may still fail.
   if (isLocked(ctx.deps, stack)) return null;

@@ -115,7 +115,8 @@ function observeNodes({ scope, problems, findings }: Observation, nodes: Nodes, 
       const title = `${isSwarm ? 'the Swarm of ' : ''}node ${node} ${state}`;
       const affected = stacks.length > 0 ? stacks.map(({ stack }) => stack) : listNodeStacks(scope.deps, node);
       const content: Content = { level: 'error', topic: 'node', reason, node, title, message };
-      findings.set(key, { ...failing(content, OUTAGE_DELAY_MS), affected });
+      const stage = reason === 'EngineUnreachable' ? 'unreachable' : 'refused';
+      findings.set(key, { ...failing(content, OUTAGE_DELAY_MS), affected, stage });
     } else if (!monitor || monitor.isReachable || monitor.outage) {
       const title = `node ${node} ${monitor?.isReachable ? 'is available again' : 'is no longer in use'}`;
       findings.set(

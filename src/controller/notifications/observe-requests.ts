@@ -9,6 +9,7 @@ import {
 } from '../../core/request/lifecycle.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { StackEvent } from '../../core/status/event.ts';
+import { MAX_AGE_MS } from '../../operations/notify/outbox.ts';
 import { isEventOfRequest } from '../../state/codecs/request-event.ts';
 import type { Observation } from './observation.ts';
 
@@ -33,14 +34,14 @@ export class RequestObserver {
   /** Returns the IDs of the requests whose end it reports. */
   observe(observation: Observation): readonly string[] {
     const { scope, problems, findings, notices } = observation;
-    const { trust, state } = scope.deps;
+    const { trust, state, clock } = scope.deps;
     const snapshots = trust?.ledger?.snapshots() ?? [];
     const reported = snapshots.length === 0 ? new Map() : state.notify.finishedRequests.entries();
     const pending = snapshots.filter(({ id }) => !reported.has(id));
     this.#findStacks(observation, pending);
     const finished: string[] = [];
     const present = new Set<string>();
-    for (const { id, state: requestState, reason, detail } of pending) {
+    for (const { id, state: requestState, reason, detail, sinceMs } of pending) {
       const key = toProblemKey('request', id);
       const ending = ENDINGS[requestState];
       if (reason !== REMOVED_FROM_BRANCH || isTerminal(requestState)) present.add(id);
@@ -48,18 +49,21 @@ export class RequestObserver {
       if (ending) {
         const content = { ...this.#describe(id, ending.summary, detail), level: ending.level, reason: ending.reason };
         findings.set(key, { state: 'clear', content, delayMs: 0 });
-        notices.push({ content, coveredBy: [key] });
+        const isHistory = clock.nowMs() - sinceMs > MAX_AGE_MS;
+        if (!isHistory) notices.push({ content, coveredBy: [key] });
         finished.push(id);
       } else if (requestState === 'awaitingApprovals') {
         const content = this.#describe(
           id,
           'waits for approval',
-          `${detail}\nrun \`windlass approve ${id}\` in a clone`,
+          `${reason}: ${detail}\nrun \`windlass approve ${id}\` in a clone`,
         );
-        findings.set(key, failing({ ...content, level: 'warning', reason: 'RequestAwaitsApproval' }));
+        const finding = failing({ ...content, level: 'warning', reason: 'RequestAwaitsApproval' });
+        findings.set(key, { ...finding, stage: 'approval' });
       } else if (reason === WAITING_REASON) {
         const content = this.#describe(id, 'is approved but cannot start', detail);
-        findings.set(key, failing({ ...content, level: 'warning', reason: 'RequestBlocked' }, BLOCKED_DELAY_MS));
+        const finding = failing({ ...content, level: 'warning', reason: 'RequestBlocked' }, BLOCKED_DELAY_MS);
+        findings.set(key, { ...finding, stage: 'blocked' });
       }
     }
     for (const id of listSubjects(problems, 'request').filter((open) => !present.has(open))) {
@@ -79,7 +83,8 @@ export class RequestObserver {
     const searched: readonly StackEvent[] = hasNew ? scope.deps.store.events({ limit: MAX_SEARCHED_EVENTS }) : events;
     for (const { id } of pending) {
       const stack = searched.findLast((event) => !isPseudoStack(event.stack) && isEventOfRequest(event, id))?.stack;
-      this.#stacks.set(id, stack ?? this.#stacks.get(id) ?? problems.get(toProblemKey('request', id))?.stack);
+      // The first stack stays, because the later events of a clone or move name its target.
+      this.#stacks.set(id, this.#stacks.get(id) ?? problems.get(toProblemKey('request', id))?.stack ?? stack);
     }
   }
 

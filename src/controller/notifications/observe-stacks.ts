@@ -5,6 +5,7 @@ import {
   EVENT_DELAY_MS,
   findCondition,
   findDriftFinding,
+  findServicesFinding,
   findStackFinding,
   type StackFacts,
 } from '../../core/notify/stack-findings.ts';
@@ -19,9 +20,11 @@ export function observeStacks({ scope, problems, findings }: Observation): void 
   const { deps } = scope;
   for (const [stack, conditions] of deps.store.allConditions()) {
     if (isPseudoStack(stack) || mayBeFleetError(scope, stack, conditions)) continue;
-    const facts: StackFacts = { stack, conditions, readActivity: () => readActivity(deps, stack) };
+    const failingSinceMs = problems.get(toProblemKey('stack', stack))?.sinceMs;
+    const facts: StackFacts = { stack, conditions, failingSinceMs, readActivity: () => readActivity(deps, stack) };
     for (const [kind, find] of [
       ['stack', findStackFinding],
+      ['services', findServicesFinding],
       ['drift', findDriftFinding],
     ] as const) {
       const key = toProblemKey(kind, stack);

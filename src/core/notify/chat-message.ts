@@ -1,6 +1,6 @@
 // Builds the messages for Slack-compatible servers and Discord. Their Markdown dialects have no common escape, so text
 // that may come from a commit is put into a code block, where none of them interprets it.
-import type { Notification } from './notification.ts';
+import { isRecovery, type Notification } from './notification.ts';
 import { formatDetails, formatTitle } from './plain-text.ts';
 
 /** Slack splits a longer message, which would end the code block early. */
@@ -43,12 +43,12 @@ export const buildDiscordMessage = (notification: Notification) => ({
 });
 
 function formatText(notification: Notification, dialect: Dialect): string {
-  const { status, level, url } = notification;
+  const { level, url } = notification;
   const quote = (text: string): string => dialect.escape(breakMentionsAndFences(text));
   const title = formatTitle(notification);
   const heading = quote(PLAIN_TITLE.test(title) ? title : `\`${title.replaceAll('`', "'")}\``);
   const link = url && url.length <= MAX_LINK_LENGTH ? dialect.formatLink(url.replace(/[<>|\s]/g, encodeURI)) : '';
-  const before = `${ICONS[status === 'resolved' ? status : level]} ${heading}\n\`\`\`\n`;
+  const before = `${ICONS[isRecovery(notification) ? 'resolved' : level]} ${heading}\n\`\`\`\n`;
   const after = `\n\`\`\`\n${link}`.trimEnd();
   // Every `@` and backtick is counted as if it got a zero-width space.
   const sizeOf = (text: string): number => dialect.escape(text).replace(/[@`]/g, '..').length;

@@ -2,6 +2,9 @@
 
 export type NotificationLevel = 'info' | 'warning' | 'error';
 
+/** A request that fails also ends its wait, which must not look like good news. */
+export const isRecovery = ({ status, level }: Notification): boolean => status === 'resolved' && level === 'info';
+
 /** The generic webhook sends these fields as JSON, so they are a public format. All texts are plain and redacted. */
 export interface Notification {
   /** Stays the same across retries and restarts, so that a receiver can drop a duplicate. */

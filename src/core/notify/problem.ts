@@ -14,6 +14,10 @@ export interface Problem {
   readonly clearSinceMs?: number;
   /** The IDs of the receivers that got the failure, and so get its recovery. Absent until the problem is announced. */
   readonly notified?: readonly string[];
+  /** The stages that were announced. Each is announced once, however often the problem returns to it. */
+  readonly stages?: readonly string[];
+  /** A stage that waits for its delay. */
+  readonly nextStage?: { readonly name: string; readonly sinceMs: number };
 }
 
 export interface Failing {
@@ -23,6 +27,8 @@ export interface Failing {
   readonly delayMs: number;
   /** The stacks that a problem of a node affects, for the receivers' `stacks` filters. */
   readonly affected?: readonly string[];
+  /** Set if the problem has stages that need different actions of the operator. */
+  readonly stage?: string;
 }
 
 export interface Clear {
@@ -44,6 +50,7 @@ export interface Notice {
 
 export type ProblemKind =
   | 'stack'
+  | 'services'
   | 'drift'
   | 'uninstall'
   | 'backup'
@@ -52,6 +59,7 @@ export type ProblemKind =
   | 'node'
   | 'prune'
   | 'request'
+  | 'unreadable'
   | 'fleet';
 
 export const toProblemKey = (kind: ProblemKind, subject: string): string => `${kind}/${subject}`;

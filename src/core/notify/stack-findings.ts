@@ -17,12 +17,16 @@ export const OUTAGE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineCh
 const SHARED_REASONS: readonly Reason[] = [...OUTAGE_REASONS, 'PruneGuarded', 'NotVerified', 'HistoryRewritten'];
 const INVALID_REASONS: readonly Reason[] = ['InvalidSpec', 'RenderFailed', 'DependencyCycle'];
 const HEALTH_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'SettleTimeout'];
+/** These failures come before any container is changed. */
+const UNAPPLIED_REASONS: readonly Reason[] = ['ImageMissing', 'BuildFailed', 'VolumeChanged'];
 /** Ready describes a change that waits, so only Healthy shows the state of the running services. */
 const WAITING_REASONS: readonly Reason[] = ['OutsideWindow', 'DependencyNotReady', 'Held'];
 
 export interface StackFacts {
   readonly stack: string;
   readonly conditions: readonly Condition[];
+  /** When the stack's open problem began. */
+  readonly failingSinceMs: number | undefined;
   /** What Windlass last tried to do: nothing, repair the deployed revision, deploy another, or roll back. */
   readonly readActivity: () => 'idle' | 'repair' | 'deploy' | 'rollback';
 }
@@ -74,6 +78,26 @@ const describeUnhealthy = (stack: string, { reason, message, revision }: Conditi
     HEALTH_DELAY_MS,
   );
 
+/**
+ * A change that was rolled back or never applied leaves the previous version running, often for days. If that version
+ * then fails, it is a new problem, which Ready does not show.
+ */
+export function findServicesFinding(facts: StackFacts, open: Problem | undefined): Finding | null {
+  const { stack, conditions } = facts;
+  const healthy = findCondition(conditions, 'Healthy');
+  if (healthy?.status === 'True' && open) {
+    const content = { ...describeStack(stack, 'healthy again', healthy.revision), reason: 'Recovered', message: '' };
+    return clear({ ...content, topic: 'health' }, HEALTH_DELAY_MS);
+  }
+  if (healthy?.status !== 'False' || healthy.reason === 'Stopped') return null;
+  if (open) return describeUnhealthy(stack, healthy);
+  const ready = findCondition(conditions, 'Ready');
+  if (!ready || healthy.sinceMs <= ready.sinceMs) return null;
+  // An earlier deploy within the same problem may have broken the services, and that was reported.
+  const isUntouched = UNAPPLIED_REASONS.includes(ready.reason) && ready.sinceMs <= (facts.failingSinceMs ?? 0);
+  return ready.reason === 'RolledBack' || isUntouched ? describeUnhealthy(stack, healthy) : null;
+}
+
 export function findDriftFinding({ stack, conditions }: StackFacts, open: Problem | undefined): Finding | null {
   const drifted = findCondition(conditions, 'Drifted');
   if (!drifted || drifted.status === 'Unknown') return null;
@@ -87,5 +111,8 @@ export function findDriftFinding({ stack, conditions }: StackFacts, open: Proble
     return failing({ ...describeStack(stack, 'drift keeps coming back', revision), ...content });
   // Only `drift: warn` leaves a drifted stack Ready. Other drift is about to be healed, or its repair has failed.
   if (findCondition(conditions, 'Ready')?.status !== 'True') return null;
-  return failing({ ...describeStack(stack, 'drifted', revision), ...content }, DRIFT_DELAY_MS);
+  return failing(
+    { ...describeStack(stack, 'drifted', revision), ...content, message: `${message}; run \`windlass diff ${stack}\`` },
+    DRIFT_DELAY_MS,
+  );
 }

@@ -1,6 +1,6 @@
 // Replaces a flood of messages with one.
 import { plural } from '../plural.ts';
-import type { Notification, NotificationLevel } from './notification.ts';
+import { isRecovery, type Notification, type NotificationLevel } from './notification.ts';
 import type { Draft } from './problem.ts';
 
 const MAX_LINES = 15;
@@ -15,7 +15,11 @@ export interface Summarized {
 export function summarize(items: readonly Summarized[]): Draft {
   const latest = new Map(items.map(({ problem, notification }) => [problem ?? notification.id, notification]));
   const all = [...latest.values()].sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
-  const { firing = [], resolved = [], notice = [] } = Object.groupBy(all, ({ status }) => status);
+  const {
+    firing = [],
+    resolved = [],
+    notice = [],
+  } = Object.groupBy(all, (item) => (item.status === 'resolved' && !isRecovery(item) ? 'notice' : item.status));
   const counts = [
     firing.length > 0 && plural(firing.length, 'problem'),
     resolved.length > 0 && `${resolved.length} resolved`,

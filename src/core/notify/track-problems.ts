@@ -55,12 +55,17 @@ export function trackProblems(input: TrackingInput): Tracking {
 }
 
 function trackFailing(before: Problem | null, finding: Failing, input: TrackingInput): Step {
-  const { content, delayMs, affected } = finding;
+  const { content, delayMs, affected, stage } = finding;
   const { topic, stack } = content;
   let problem: Problem = before ?? { topic, ...(stack === undefined ? {} : { stack }), sinceMs: input.nowMs };
   if (problem.clearSinceMs !== undefined) {
     const { clearSinceMs: _, ...persisting } = problem;
     problem = persisting;
+  }
+  if (stage !== undefined && !problem.stages?.includes(stage)) return trackStage(problem, stage, finding, input);
+  if (problem.nextStage) {
+    const { nextStage: _, ...unchanged } = problem;
+    problem = unchanged;
   }
   if (!problem.notified && !hasLasted(problem.sinceMs, delayMs, input)) return { problem };
   // A receiver that was added since the announcement gets the problem too.
@@ -69,6 +74,26 @@ function trackFailing(before: Problem | null, finding: Failing, input: TrackingI
   if (problem.notified && to.length === 0) return { problem };
   return {
     problem: { ...problem, ...(problem.notified ? {} : { topic }), notified: [...notified, ...to] },
+    dispatch: { draft: { ...content, status: 'firing' }, to },
+  };
+}
+
+/** A new stage is also sent to the receivers that know of the problem. */
+function trackStage(
+  before: Problem,
+  name: string,
+  { content, delayMs, affected }: Failing,
+  input: TrackingInput,
+): Step {
+  const { nextStage, ...problem } = before;
+  const isWaiting = nextStage?.name === name;
+  const sinceMs = isWaiting ? nextStage.sinceMs : input.nowMs;
+  if (!hasLasted(sinceMs, delayMs, input))
+    return { problem: isWaiting ? before : { ...problem, nextStage: { name, sinceMs } } };
+  const to = selectRecipients(input.recipients, [], content, affected);
+  const notified = [...new Set([...(problem.notified ?? []), ...to])];
+  return {
+    problem: { ...problem, notified, stages: [...(problem.stages ?? []), name] },
     dispatch: { draft: { ...content, status: 'firing' }, to },
   };
 }

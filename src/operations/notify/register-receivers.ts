@@ -58,8 +58,12 @@ export function registerReceivers(deps: Dependencies): Registration {
 
 function skipHistory({ store, trust }: Dependencies, scope: NotifyScope): void {
   scope.cursor.put({ seq: getLatestEventSeq(store) });
-  for (const { id, state } of trust?.ledger?.snapshots() ?? [])
-    if (isTerminal(state)) scope.finishedRequests.put(id, true);
+  try {
+    for (const { id, state } of trust?.ledger?.snapshots() ?? [])
+      if (isTerminal(state)) scope.finishedRequests.put(id, true);
+  } catch {
+    // The controller must still start. The collector reports the ledger, and later sends at most a day of its history.
+  }
 }
 
 function deleteProgress(scope: NotifyScope): void {

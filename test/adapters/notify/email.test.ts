@@ -50,12 +50,13 @@ it('logs in over TLS, but only to a server that it trusts', async () => {
 it('sends neither password nor message if a required STARTTLS is missing', async () => {
   const { url, commands } = await listen();
   for (const settings of [createLogin(), { starttls: true }, { caFile: createCertificate().certFile }])
-    expect(await send({ ...MAIL, url, ...settings })).toMatchObject({ outcome: 'refused' });
+    expect(await send({ ...MAIL, url, ...settings })).toMatchObject({ outcome: 'retry' });
   expect(commands.filter((command) => !/^(EHLO|STARTTLS)/.test(command))).toEqual([]);
 });
 
 it.each([
   [{ MAIL: '421 busy' }, { outcome: 'retry' }],
+  [{ MAIL: '530 authentication required' }, { outcome: 'retry', afterMs: 180_000 }],
   [{ RCPT: '450 greylisted' }, { outcome: 'retry' }],
   [{ RCPT: '550 unknown' }, { outcome: 'refused' }],
   [{ '.': '554 spam' }, { outcome: 'refused' }],

@@ -81,8 +81,9 @@ describe('responses', () => {
     ],
     [
       { status: 403, json: { error: 'forbidden' } },
-      { outcome: 'refused', detail: 'HTTP 403: forbidden' },
+      { outcome: 'retry', detail: 'HTTP 403: forbidden', mayBeRefusal: true },
     ],
+    [{ status: 401 }, { outcome: 'retry' }],
     [{ status: 400, text: 'null' }, { outcome: 'refused' }],
   ])('classifies response %#', async (reply, result) => {
     expect(await send({ kind: 'slack', url: (await listen(reply)).url })).toMatchObject(result);

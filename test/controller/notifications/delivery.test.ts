@@ -1,6 +1,7 @@
 // The outbox: order, retries, limits, restarts and changed receivers.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { checkReceivers } from '../../../src/app/system/doctor/notify-check.ts';
+import { Fault } from '../../../src/core/fault.ts';
 import { MAX_AGE_MS, MAX_QUEUED } from '../../../src/operations/notify/outbox.ts';
 import { listReceiverStatuses } from '../../../src/operations/notify/receiver-status.ts';
 import { publishEvent } from '../../../src/state/event-bus.ts';
@@ -106,6 +107,17 @@ describe('dropped messages', () => {
     expect(hook.take()).toEqual(['firing InvalidSpec shop', 'notice NotificationsDropped']);
   });
 
+  it('include one that the receiver may have refused, but only after an hour', async () => {
+    hook.answer = { outcome: 'retry', detail: 'HTTP 403', mayBeRefusal: true };
+    await fleet.start();
+    publishDeploys('a');
+    await fleet.wait(5_000);
+    expect(readStatus()).toMatchObject({ queued: 1, dropped: 0 });
+    fleet.sim.clock.jump(fleet.sim.clock.nowMs() + 3600_000);
+    await fleet.wait(2_000);
+    expect(readStatus()).toMatchObject({ queued: 0, dropped: 1 });
+  });
+
   it('include those older than a day', async () => {
     hook.answer = DOWN;
     await fleet.start();
@@ -159,6 +171,19 @@ describe('a flood', () => {
 });
 
 describe('a single pass', () => {
+  it('reports an outage at once, and only once', async () => {
+    await fleet.runOnce();
+    const { source } = fleet.sim;
+    const { fetch } = source;
+    source.fetch = () => Promise.reject(new Fault('GIT_UNREACHABLE', 'no route'));
+    await fleet.runOnce();
+    expect(hook.take()).toEqual(['firing SourceUnreachable']);
+    await fleet.runOnce();
+    source.fetch = fetch;
+    await fleet.runOnce();
+    expect(hook.take()).toEqual(['resolved SourceRecovered']);
+  });
+
   it('gives up on a receiver that hangs, and the next pass delivers', async () => {
     hook.answer = 'hang';
     fleet.push(BROKEN);

@@ -166,6 +166,22 @@ describe('running stacks', () => {
     expect(all.take()).toEqual(['firing Unhealthy shop', 'resolved Recovered shop']);
   });
 
+  it.each(['RolledBack', 'ImageMissing'])('reports services that fail after %s', async (reason) => {
+    const check = (image: string) =>
+      `${compose(image)}    healthcheck:\n      test: [CMD, "true"]\n      interval: 1s\n`;
+    await deploy(declare('shop', reason === 'RolledBack' ? 'onFailure: rollback' : '', check('web:1')));
+    if (reason === 'RolledBack') fleet.sim.world.failNext('up', new Fault('SERVICE_CRASHED', 'web exited'), 1);
+    fleet.push({ [SHOP]: check(reason === 'RolledBack' ? 'busybox:1' : 'missing:1') });
+    await fleet.until({ shop: `False ${reason}` });
+    await fleet.wait(3_000);
+    fleet.sim.world.setHealth('shop-web-1', 'unhealthy');
+    await fleet.wait(15_000);
+    fleet.sim.world.setHealth('shop-web-1', 'healthy');
+    await fleet.wait(15_000);
+    expect(all.take()).toEqual([`firing ${reason} shop`, 'firing Unhealthy shop', 'resolved Recovered shop']);
+    expect(all.delivered.at(-1)?.topic).toBe('health');
+  });
+
   it('reports drift that is not healed because of `drift: warn`', async () => {
     await deploy(declare('shop', 'drift: warn'));
     fleet.sim.world.update('shop-web-1', { memoryBytes: 1e9 });
@@ -294,7 +310,32 @@ describe('backups and requests', () => {
     fleet.worlds.local.setReachable(false);
     stack.backupSchedules.put('shop', { schedule: '0 0 1 6 *', sinceMs: 0 });
     await fleet.runOnce();
-    expect(all.take()).toEqual(['firing BackupOverdue shop']);
+    expect(all.take()).toEqual(['firing EngineUnreachable local', 'firing BackupOverdue shop']);
+    const atMs = fleet.sim.clock.nowMs();
+    stack.backupFailures.put('shop', { failures: 1, sinceMs: atMs, nextMs: atMs + 1e9, code: '', message: 'full' });
+    await fleet.runOnce();
+    await fleet.runOnce();
+    expect(all.take()).toEqual(['firing BackupFailed shop']);
+  });
+
+  it('reports a ledger that cannot be read, and everything else meanwhile', async () => {
+    await deploy();
+    await fleet.stop();
+    fleet.sim.deps.state.notify.cursor.delete();
+    fleet.sim.source.fetch = () => Promise.reject(new Fault('GIT_UNREACHABLE', 'offline'));
+    fleet.sim.source.tip = async () => null;
+    const ledger = {
+      snapshots: (): RequestSnapshot[] => {
+        throw new Fault('STATE_CORRUPT', 'the ledger is damaged');
+      },
+    };
+    fleet.overrides = { trust: { ledger } };
+    await fleet.start();
+    await fleet.wait(40_000);
+    expect(all.take().sort()).toEqual(['firing SourceUnreachable', 'firing StateUnreadable']);
+    ledger.snapshots = () => [];
+    await fleet.wait(3_000);
+    expect(all.take()).toEqual(['resolved Recovered']);
   });
 
   it('reports a request that waits and its end, but none that ended before the first start', async () => {

@@ -25,7 +25,8 @@ describe('chat messages', () => {
       '🔴 web_1@attic: deploy failed\n```\nGröße 大小 🚀\n\nHealthCheckFailed · node attic · commit 0123456789ab\n```\n';
     expect(slack(changes)).toBe(`${start}<${changes.url}|Open in Windlass>`);
     expect(discord(changes)).toBe(`${start}<${changes.url}>`);
-    expect(slack({ status: 'resolved' })).toMatch(/^🟢 /);
+    expect(slack({ status: 'resolved', level: 'info' })).toMatch(/^🟢 /);
+    expect(slack({ status: 'resolved', level: 'error', reason: 'RequestFailed' })).toMatch(/^🔴 /);
   });
 
   it.each([
