@@ -7,6 +7,7 @@ import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
+import type { ObservedIndex } from '../src/core/diff/observed-index.ts';
 import { formatState } from '../src/core/status/format-condition.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { buildAppliedRecord } from '../src/operations/deploy/steps/record.ts';
@@ -19,6 +20,8 @@ export interface PassOrder {
   /** The number of stacks that are suspended or resumed before each pass. */
   readonly changes: number;
 }
+
+const SEED_BATCH = 16;
 
 const [repository = '', stateDir = ''] = process.argv.slice(2);
 const opened = await openDependencies({
@@ -55,23 +58,24 @@ const { url } = await startServer({
 async function seedFleet(ctx: OperationContext): Promise<readonly string[]> {
   const snapshot = await ctx.reader.read(await deps.source.fetch());
   const declared = [...snapshot.fleet.stacks.keys()];
-  const evaluate = async () =>
-    (await ctx.revisions.evaluate(declared, snapshot, await ctx.observer.observe('all'))).filter(
-      (stack) => stack.kind === 'evaluated',
-    );
-  for (const { resolved } of await evaluate()) {
-    const { project, projectDir, services } = resolved.desired;
-    await deps.engine.up({
-      project,
-      projectDir,
-      model: await resolved.model(never),
-      services: services.map(({ name }) => name),
-      forceRecreate: false,
-      noRecreate: true,
-      signal: never,
-    });
-  }
-  for (const stack of await evaluate())
+  const evaluate = async (stacks: readonly string[], index: ObservedIndex) =>
+    (await ctx.revisions.evaluate(stacks, snapshot, index)).filter((stack) => stack.kind === 'evaluated');
+  const emptyEngine = await ctx.observer.observe('all');
+  // Only a few resolved models stay in memory, so each batch is started before the next is resolved.
+  for (let start = 0; start < declared.length; start += SEED_BATCH)
+    for (const { resolved } of await evaluate(declared.slice(start, start + SEED_BATCH), emptyEngine)) {
+      const { project, projectDir, services } = resolved.desired;
+      await deps.engine.up({
+        project,
+        projectDir,
+        model: await resolved.model(never),
+        services: services.map(({ name }) => name),
+        forceRecreate: false,
+        noRecreate: true,
+        signal: never,
+      });
+    }
+  for (const stack of await evaluate(declared, await ctx.observer.observe('all')))
     deps.store.putApplied(buildAppliedRecord({ ctx, deps }, stack, stack.health.roles));
   return declared;
 }

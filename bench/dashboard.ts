@@ -14,7 +14,7 @@ import { median, type Row, round } from './rig.ts';
 
 const STREAMS = 50;
 const ROUNDS = 3;
-const ROUND_MS = 2_500;
+const ROUND_MS = 2_000;
 const PAGE_LOADS = 5;
 const MAX_SLOWDOWN = 1.2;
 const SETUP = 'simulated engine; real git, state store and HTTP server';
