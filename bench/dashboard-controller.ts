@@ -2,7 +2,7 @@
 // Only the engine is simulated.
 //   node bench/dashboard-controller.ts REPOSITORY STATE-DIRECTORY, with an IPC channel and WINDLASS_API_TOKEN
 import { join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
@@ -22,6 +22,8 @@ export interface PassOrder {
 }
 
 const SEED_BATCH = 16;
+/** A pass on the simulator never waits, so without a pause the server would get no time for its streams. */
+const PAUSE_MS = 50;
 
 const [repository = '', stateDir = ''] = process.argv.slice(2);
 const opened = await openDependencies({
@@ -80,17 +82,18 @@ async function seedFleet(ctx: OperationContext): Promise<readonly string[]> {
   return declared;
 }
 
-/** Passes run back to back, so their mean includes all the work that the server does between them. */
+/** Returns the time per pass that the process was busy, which includes the server's work between the passes. */
 async function timePasses({ durationMs, changes }: PassOrder): Promise<number> {
   const startedAt = performance.now();
+  const before = performance.eventLoopUtilization();
   let passes = 0;
   while (performance.now() - startedAt < durationMs) {
     for (const name of names.slice(0, changes)) toggleSuspension(name);
     await controller.resync('bench');
-    await setImmediate();
+    await sleep(PAUSE_MS);
     passes += 1;
   }
-  return (performance.now() - startedAt) / passes;
+  return performance.eventLoopUtilization(before).active / passes;
 }
 
 function toggleSuspension(stack: string): void {

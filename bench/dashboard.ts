@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
 import { launchBrowser } from '../test/browser/browser.ts';
 import { buildDashboard } from '../test/browser/build.ts';
@@ -15,6 +16,7 @@ import { median, type Row, round } from './rig.ts';
 const STREAMS = 50;
 const ROUNDS = 3;
 const ROUND_MS = 2_000;
+const UPDATE_LIMIT_MS = 10_000;
 const PAGE_LOADS = 5;
 const MAX_SLOWDOWN = 1.2;
 const SETUP = 'simulated engine; real git, state store and HTTP server';
@@ -75,7 +77,9 @@ async function benchPass(target: Target, bench: string, changes: number): Promis
     without.push(await timePasses());
     const streams = await openStreams(target);
     withStreams.push(await timePasses());
+    const deadline = performance.now() + UPDATE_LIMIT_MS;
     for (const { response, hasUpdate } of streams) {
+      while (changes > 0 && !hasUpdate() && performance.now() < deadline) await sleep(20);
       if (response.closed || (changes > 0 && !hasUpdate())) throw new Error('a stream ended, or missed its updates');
       response.destroy();
     }
