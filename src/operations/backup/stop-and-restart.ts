@@ -87,6 +87,14 @@ export async function stopContainers(
   const containers = applied && hasHooks ? await observeProject(ctx, applied.project) : [];
   const loadHooks = createHookLoader(ctx, stack, signal);
   const handled = new Set<string>();
+  // The engine completes a stop whose request was cancelled. Without this wait, the restart would find the container
+  // still running and skip it, and the container would then stay down.
+  const finishIfCancelled = (call: Promise<void>, how: 'stop' | 'pause', ids: readonly string[]): Promise<void> =>
+    call.catch(async (error: unknown) => {
+      if (signal.aborted)
+        await Promise.allSettled(ids.map(async (id) => engine[how](id, new AbortController().signal)));
+      throw error;
+    });
   for (const { id, how } of quiesced.toReversed()) {
     signal.throwIfAborted();
     if (how === 'rejoin') continue;
@@ -94,12 +102,15 @@ export async function stopContainers(
     if (how === 'stop' && service !== undefined && !handled.has(service)) {
       handled.add(service);
       const hooks = await loadHooks(service);
-      const problem = hooks?.up
-        ? (await catchRefusal(engine.stopServices(selectService(hooks.up, service, containers))))?.message
+      const replicas = containers.filter((container) => container.service === service);
+      const ids = quiesced.flatMap(({ id }) => (replicas.some((replica) => replica.id === id) ? id : []));
+      const stopping = hooks?.up && engine.stopServices(selectService(hooks.up, service, containers));
+      const problem = stopping
+        ? (await catchRefusal(finishIfCancelled(stopping, how, ids)))?.message
         : hooks?.loadError;
       if (problem) note(`warning: stopping ${service} without its pre_stop hooks: ${redact(problem)}`);
     }
-    await engine[how](id, signal);
+    await finishIfCancelled(engine[how](id, signal), how, [id]);
   }
 }
 

@@ -1,7 +1,13 @@
 // The operator's actions, next to a controller in the same process.
+
+import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
-import { createMovedHold, createUnrestoredHold } from '../../../src/operations/reconcile/request-holds.ts';
+import {
+  createMovedHold,
+  createRestoredHold,
+  createUnrestoredHold,
+} from '../../../src/operations/reconcile/request-holds.ts';
 import { withLeases } from '../../../src/operations/with-leases.ts';
 import { ROUTES } from '../../../src/server/api/routes.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -74,15 +80,17 @@ it('changes nothing if the input is invalid or the action cannot be recorded', a
   expect(sim.deps.store.holds('shop')).toEqual([]);
 });
 
-it.each([createUnrestoredHold('restore-1', 'shop', 0), createMovedHold('store', '', 0)])(
-  'keeps a hold that protects data: $because',
-  async (hold) => {
-    const { sim, post } = await serveFleet();
-    sim.deps.store.putHold('shop', hold);
-    expect(await post('/stacks/shop/resume')).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
-    expect(sim.deps.store.holds('shop')).toEqual([hold]);
-  },
-);
+it.each([
+  createUnrestoredHold('restore-1', 'shop', 0),
+  createMovedHold('store', '', 0),
+  createRestoredHold('abc', 0),
+  { kind: 'held', reason: 'recovery r1 is in progress', sinceMs: 0, untilMs: 0, service: '' } as const,
+])('keeps a hold that protects data: $reason', async (hold) => {
+  const { sim, post } = await serveFleet();
+  sim.deps.store.putHold('shop', hold);
+  expect(await post('/stacks/shop/resume')).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
+  expect(sim.deps.store.holds('shop')).toEqual([hold]);
+});
 
 it('backs up, but not while this process works on the stack', async () => {
   const { sim, post } = await serveFleet();
@@ -127,5 +135,25 @@ it('cancels a backup at shutdown, and waits until its services run again', async
   expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })).toMatchObject([{ outcome: 'cancelled' }]);
   expect([...sim.world.engine.containers.values()].map(({ state }) => state)).toEqual(['running', 'running']);
   expect(sim.deps.store.leases()).toEqual([]);
+  await request;
+});
+
+it('restarts a container that the engine goes on stopping after the shutdown has cancelled the request', async () => {
+  const { sim, server } = await serveFleet();
+  const { engine } = sim.deps;
+  const stop = engine.stop.bind(engine);
+  const stopping = Promise.withResolvers<string>();
+  const spy = vi.spyOn(engine, 'stop').mockImplementationOnce(async (id, signal) => {
+    stopping.resolve(id);
+    await once(signal!, 'abort');
+    throw new Fault('CANCELLED', 'the request was cancelled');
+  });
+  const request = server.fetch('/api/v1/stacks/shop/backups', { method: 'POST' }).catch(() => null);
+  const id = await sim.run(stopping.promise);
+  await server.close();
+  // The engine's own stop ends only now, unless the backup has waited for it.
+  if (spy.mock.calls.length === 1) await sim.run(stop(id, new AbortController().signal));
+  expect(sim.deps.store.runs({ stack: 'shop', limit: 1 })).toMatchObject([{ outcome: 'cancelled' }]);
+  expect([...sim.world.engine.containers.values()].map(({ state }) => state)).toEqual(['running', 'running']);
   await request;
 });
