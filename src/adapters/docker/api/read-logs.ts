@@ -2,7 +2,15 @@
 import { Fault } from '../../../core/fault.ts';
 import type { LogLine, LogOptions } from '../../../ports/container-engine.ts';
 import type { ApiClient } from './client.ts';
-import { FrameReader, TtyReader } from './log-stream.ts';
+import { FrameReader, MAX_LOG_LINE_BYTES, TtyReader } from './log-stream.ts';
+
+/** A truncated line may end in the first part of a secret, which redaction cannot recognise, so this much is dropped. */
+const DROPPED_CHARACTERS = 4 * 1024;
+
+export function redactLogLine(text: string, redact: (text: string) => string): string {
+  if (Buffer.byteLength(text) < MAX_LOG_LINE_BYTES) return redact(text);
+  return `${redact(text).slice(0, -DROPPED_CHARACTERS).toWellFormed()} … [line truncated]`;
+}
 
 export async function* readLogs(
   client: ApiClient,
@@ -24,7 +32,7 @@ export async function* readLogs(
     },
     signal,
   });
-  const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redact(line.text) });
+  const redactLine = (line: LogLine): LogLine => ({ stream: line.stream, text: redactLogLine(line.text, redact) });
   try {
     for await (const chunk of body as AsyncIterable<Buffer>)
       for (const line of reader.push(chunk)) yield redactLine(line);
