@@ -3,7 +3,7 @@ import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
 import { getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isMovedHold, isUnrestoredHold } from '../../operations/reconcile/request-holds.ts';
+import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { StackInput } from '../call.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
@@ -46,12 +46,12 @@ export async function triggerController(
 }
 
 /**
- * Like `resumeStack`, but it neither gives up a move nor starts a stack without its data. Those undo what a signed request
- * decided, which a token must not be able to do.
+ * Like `resumeStack`, but it lifts no hold of the kind `held`. Restores, recoveries and moves set those, and a token must
+ * not be able to undo what a signed request decided.
  */
 export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
   await requireStack(ctx, stack);
-  const hold = ctx.deps.store.holds(stack).find((held) => isUnrestoredHold(held) || isMovedHold(held));
+  const hold = listVisibleHolds(ctx.deps, stack).find(({ kind }) => kind === 'held');
   const move = getActiveMove(ctx, stack);
   if (hold || move !== null)
     throw new Fault(
@@ -59,7 +59,8 @@ export async function resumeKeepingData(ctx: OperationContext, { stack }: StackI
       `cannot resume stack ${stack} through the API, because its hold protects data: ${hold?.reason ?? `request ${move} stopped it for a move`}`,
       { data: { stack, cure: `run \`windlass resume ${stack}\` on the controller's host, without --server` } },
     );
-  const lifted = liftHolds(ctx, stack);
+  // The hold of a restored stack that git does not declare has no effect yet, but must be there once git declares it.
+  const lifted = liftHolds(ctx, stack, ({ kind }) => kind !== 'held');
   await notifyController(ctx, stack);
   return { stack, lifted };
 }

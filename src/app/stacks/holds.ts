@@ -49,13 +49,17 @@ function findActiveRun(ctx: OperationContext, stack: string): RunRecord | null {
 }
 
 /** Lifts and returns the stack's holds. Throws LOCK_HELD while a restore or move of the stack is unfinished. */
-export function liftHolds(ctx: OperationContext, stack: string): readonly Hold[] {
+export function liftHolds(
+  ctx: OperationContext,
+  stack: string,
+  isLifted: (hold: Hold) => boolean = () => true,
+): readonly Hold[] {
   const { store, state } = ctx.deps;
   assertNotRestoring(ctx, stack);
   assertNotMoving(ctx, stack);
   assertReplacementGone(ctx, stack);
   abandonMove(ctx, stack);
-  const lifted = store.holds(stack);
+  const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);

@@ -40,7 +40,7 @@ export const ACTION_ROUTES: readonly Route[] = [
     id: 'resumeStack',
     method: 'POST',
     path: '/stacks/{id}/resume',
-    summary: 'Let a stack follow git again, like `windlass resume`, unless a move or a missed restore holds it',
+    summary: 'Let a stack follow git again, like `windlass resume`, unless a restore or move holds it',
     action: 'resume',
     handle: ({ app, stack }) => app.serving.resume({ stack }),
   }),
