@@ -9,8 +9,8 @@ const ENTRIES = ['src/main.ts', 'test/e2e/restoring-process.ts', 'test/operation
 
 await main(async () => {
   const folder = path.resolve(process.argv[2]);
-  // The CLI finds package.json and apps/ relative to itself. Packages that are not bundled need node_modules.
-  for (const name of ['package.json', 'apps', 'node_modules'])
+  // The CLI finds package.json, apps/ and schemas/ relative to itself. Packages that are not bundled need node_modules.
+  for (const name of ['package.json', 'apps', 'schemas', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
   await bundleProgram(ENTRIES, path.join(folder, 'bundle'));
   return 0;

@@ -20,6 +20,7 @@ it('serves health and data, and ends an open stream at shutdown', async () => {
   const headers = { Authorization: `Bearer ${TOKEN}` };
   expect((await fetch(`${url}/readyz`)).status).toBe(200);
   expect((await fetch(`${url}/api/v1/stacks`)).status).toBe(401);
+  expect((await fetch(`${url}/api/v1/openapi.json`, { headers })).status).toBe(200);
   expect(await (await fetch(`${url}/metrics`, { headers })).text()).toContain('windlass_source_reachable 1\n');
   expect((await fleet.windlass('run', '--listen', new URL(url).port)).err).toContain('error[LOCK_HELD]');
 

@@ -1,11 +1,13 @@
 // The routes that read the session, the nodes, the archives and the requests.
 import { readFile } from 'node:fs/promises';
+import { findPackageJSON } from 'node:module';
+import { pathToFileURL } from 'node:url';
 import { Fault } from '../../core/fault.ts';
 import { text } from './parameters.ts';
 import { defineRoute, JsonText, type Route } from './route.ts';
 
-/** `npm run openapi` generates it. The path is the same from src/ and dist/. */
-export const OPENAPI_FILE = new URL('../../../schemas/api/openapi.json', import.meta.url);
+/** `npm run openapi` generates it. This module lies at another depth in a bundle than in src/ and dist/. */
+export const OPENAPI_FILE = new URL('schemas/api/openapi.json', pathToFileURL(findPackageJSON(import.meta.url) ?? ''));
 
 const store = text('Read this replica instead of the main store.');
 
