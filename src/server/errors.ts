@@ -5,6 +5,7 @@ import { redactJson } from '../core/redact-json.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { UsageError } from '../core/usage-error.ts';
+import { spareEchoes } from './echoes.ts';
 
 /** The codes that only the server uses. All other errors have the code that the CLI prints. */
 const HTTP_STATUSES = {
@@ -62,11 +63,15 @@ export interface ErrorReporting {
   readonly redact: (text: string) => string;
 }
 
-/** The details of a bug go to the log, never to the client. */
-export function describeError(error: unknown, { log, redact }: ErrorReporting): { status: number; body: ErrorBody } {
+/** The details of a bug go to the log, never to the client. Pass the request's `url` if the error may quote it. */
+export function describeError(
+  error: unknown,
+  { log, redact }: ErrorReporting,
+  url?: string,
+): { status: number; body: ErrorBody } {
   const reply = (status: number, fields: ErrorBody['error']) => ({
     status,
-    body: redactJson({ error: fields }, redact),
+    body: redactJson({ error: fields }, url && (status === 400 || status === 404) ? spareEchoes(redact, url) : redact),
   });
   if (error instanceof HttpError)
     return reply(HTTP_STATUSES[error.code], { code: error.code, message: error.message, help: error.help });
@@ -90,7 +95,7 @@ export function describeError(error: unknown, { log, redact }: ErrorReporting): 
   });
 }
 
-export function toErrorResponse(error: unknown, reporting: ErrorReporting): Response {
-  const { status, body } = describeError(error, reporting);
+export function toErrorResponse(error: unknown, reporting: ErrorReporting, url?: string): Response {
+  const { status, body } = describeError(error, reporting, url);
   return Response.json(body, { status, headers: error instanceof HttpError ? error.headers : {} });
 }

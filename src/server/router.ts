@@ -24,7 +24,7 @@ export interface RouterOptions {
 export function createRouter(context: ServerContext, options: RouterOptions): Router {
   const { limits } = options;
   const router: Router = new Hono();
-  router.onError((error) => toErrorResponse(error, context));
+  router.onError((error, { req }) => toErrorResponse(error, context, req.url));
   router.notFound(() =>
     toErrorResponse(new HttpError('NOT_FOUND', 'no such route', '/api/v1/openapi.json lists the routes'), context),
   );

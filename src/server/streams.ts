@@ -87,7 +87,10 @@ export class Streams {
         await produce(stream);
       } catch (error) {
         if (!signal.aborted)
-          stream.send({ event: 'error', data: JSON.stringify(describeError(error, this.#options).body) });
+          stream.send({
+            event: 'error',
+            data: JSON.stringify(describeError(error, this.#options, request.req.url).body),
+          });
       }
       ended.abort();
     })();

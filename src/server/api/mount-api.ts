@@ -122,7 +122,7 @@ class Api {
 
   async #resolveAddress(address: string, options: AddressOptions = {}): Promise<readonly string[]> {
     if (address.length > MAX_ADDRESS_LENGTH || !STACK_ADDRESS.test(address))
-      throw new Fault('NOT_FOUND', `there is no stack ${address.slice(0, MAX_ADDRESS_LENGTH)}; use NAME or NAME@NODE`);
+      throw new Fault('NOT_FOUND', `there is no stack ${address}; use NAME or NAME@NODE`);
     return this.#app.stacks.resolveAddress({ address, ...options });
   }
 

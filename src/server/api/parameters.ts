@@ -81,10 +81,7 @@ export function parseValues<Declared extends Parameters>(
   const known = Object.keys(declared);
   const unknown = Object.keys(given).find((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw new Fault(
-      'USAGE',
-      `unknown ${place} ${unknown.slice(0, 100)}; this route takes ${known.join(', ') || 'none'}`,
-    );
+    throw new Fault('USAGE', `unknown ${place} ${unknown}; this route takes ${known.join(', ') || 'none'}`);
   const entries = Object.entries(declared).map(([name, { parse, expected }]) => {
     const value = parse(given[name]);
     if (value === INVALID) throw new Fault('USAGE', `the ${place} ${name} must be ${expected}`);
@@ -101,8 +98,7 @@ export function parseQuery<Declared extends Parameters>(
     const type = declared[name]?.schema?.['type'];
     const [first = '', ...others] = query.getAll(name);
     if (type === 'array') return [name, [first, ...others]];
-    if (others.length > 0)
-      throw new Fault('USAGE', `the query parameter ${name.slice(0, 100)} is given more than once`);
+    if (others.length > 0) throw new Fault('USAGE', `the query parameter ${name} is given more than once`);
     if (type === 'integer' && /^\d+$/.test(first)) return [name, Number(first)];
     return [name, type === 'boolean' && /^(true|false)$/.test(first) ? first === 'true' : first];
   });

@@ -100,8 +100,10 @@ export const CLI_ROUTES: readonly Route[] = [
     summary: 'Wait until the stacks are Ready at the last fetched commit, like `windlass reconcile --wait`',
     query: { stack: stackIds, timeoutMs },
     ...PROGRESS,
-    handle: ({ app, query: { stack: stacks, timeoutMs }, call }) =>
-      app.serving.waitUntilReady({ stacks, timeoutMs }, call),
+    async handle({ app, query: { stack: stacks, timeoutMs }, call }) {
+      for (const stack of stacks) await app.serving.requireStack(stack);
+      return app.serving.waitUntilReady({ stacks, timeoutMs }, call);
+    },
   }),
   defineRoute({
     id: 'cliBackUp',
