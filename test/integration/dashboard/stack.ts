@@ -107,7 +107,7 @@ export function describeStack(ui: Dashboard): void {
         .first()
         .click();
       await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
-      expect(await listResults(page)).toEqual(['failed', 'unreached', 'done', 'failed']);
+      await expect.poll(() => listResults(page), POLL).toEqual(['failed', 'unreached', 'done', 'failed']);
       await ui.checkLayout(page, 'phone-hooks');
       const tabs = { Services: 'api', Dependencies: 'Deploy order', Diff: 'Hooks that would run', History: 'History' };
       for (const [tab, panel] of Object.entries(tabs)) {
@@ -169,16 +169,19 @@ export function describeStack(ui: Dashboard): void {
       await page.getByText('Reconcile triggered').waitFor();
     });
 
-    it('reports a failed backup, a failed request and an unknown stack', async () => {
-      const page = await open('billing', 'events', {
+    it('backs up, and reports a failed action, a failed request and an unknown stack', async () => {
+      const page = await open('wiki', 'events', {
         allowErrors: /status of [45]\d\d/,
-        prepare: (target) => target.route('**/history?*', (route) => route.fulfill({ status: 502, body: '' })),
+        prepare: (target) =>
+          target.route(/\/(history|reconcile)\b/, (route) => route.fulfill({ status: 502, body: '' })),
       });
       await findButton(page, 'Back up').click();
       await page.getByRole('dialog').getByRole('button', { name: 'Back up' }).click();
-      await page.getByRole('alert').filter({ hasText: 'Cannot back up' }).getByText('HOOK_FAILED').waitFor();
+      await page.getByText(/^Backed up to archive [0-9a-f]{12}/).waitFor({ timeout: 120_000 });
+      await findButton(page, 'Reconcile').click();
+      await page.getByRole('alert').filter({ hasText: 'Cannot reconcile' }).getByText('HTTP_502').waitFor();
       await openTab(page, 'History');
-      await page.getByRole('alert').getByText('HTTP_502').waitFor();
+      await page.getByRole('alert').filter({ hasText: 'Cannot load' }).getByText('HTTP_502').waitFor();
       await page.getByRole('dialog').waitFor({ state: 'detached' });
       await ui.checkLayout(page, 'stack-errors');
       await page.goto(`${ui.sample.url}/#/stacks/nobody`);

@@ -59,7 +59,7 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
     started.findLast(({ log }) => log !== '') ??
     started.at(-1) ??
     actions[0];
-  const width = isNarrow && actions.some(({ id }) => id.includes('/')) ? 138 : 236;
+  const width = !isNarrow ? 260 : actions.some(({ id }) => id.includes('/')) ? 138 : 200;
 
   const toNode = ({ name, isFinal, result }: DrawnState): GraphNode => {
     const { tone, label } = describeOutcome(result);
@@ -86,7 +86,7 @@ function RunView({ run }: { readonly run: HookRunDetails }) {
       <>
         <b>
           {action && <span className="dimmed">{action.id} </span>}
-          {title}
+          {action ? title : 'restore replicas'}
         </b>
         <StatusBadge plain tone={tone}>
           {label}
