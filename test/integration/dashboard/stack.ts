@@ -95,9 +95,6 @@ export function describeStack(ui: Dashboard): void {
       await ui.checkLayout(page, 'hook-past');
       await page.getByRole('button', { pressed: true }).press('ArrowDown');
       await page.getByText('took the then branch').waitFor();
-      await page.getByText('Show all transitions').click();
-      await page.getByText('Restore failed').waitFor();
-      await ui.checkLayout(page, 'hook-all-transitions');
     });
 
     it('shows a failed hook and every tab at phone width', async () => {
@@ -109,6 +106,9 @@ export function describeStack(ui: Dashboard): void {
       await findLog(page).getByText(`already exists ${MARKUP}`).waitFor();
       await expect.poll(() => listResults(page), POLL).toEqual(['failed', 'unreached', 'done', 'failed']);
       await ui.checkLayout(page, 'phone-hooks');
+      await page.getByRole('switch', { name: 'Show all transitions' }).check();
+      await page.getByText('Restore failed').waitFor();
+      await ui.checkLayout(page, 'hook-all-transitions');
       const tabs = { Services: 'api', Dependencies: 'Deploy order', Diff: 'Hooks that would run', History: 'History' };
       for (const [tab, panel] of Object.entries(tabs)) {
         await openTab(page, tab);
