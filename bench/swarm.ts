@@ -8,7 +8,7 @@ import { BenchFleet } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
-const RUNS = 3;
+const RUNS = 5;
 const BUDGET_RATIO = 4;
 const COMPOSE_FILE = `services:
   web: &base
