@@ -14,6 +14,7 @@ import type { ObservedSwarm, ServiceSpec, SwarmService } from './objects.ts';
 import { describeTask, listReplicas } from './replicas.ts';
 import { flattenSpec, getMode, getReplicas, OWNER_LABEL } from './spec-fields.ts';
 import { getServiceKey, listStackServices } from './stack-objects.ts';
+import { listChangedVolumes, listLeftVolumes, listStrandedVolumes } from './volume-warnings.ts';
 
 interface Context extends DiffInput {
   readonly swarm: ObservedSwarm;
@@ -71,7 +72,7 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
     else diffService({ ...input, swarm, salt, add }, wanted, service);
   }
 
-  const leaves = listLeftVolumes(input, services);
+  const leaves = [...listLeftVolumes(input, services), ...listStrandedVolumes(input, swarm, services)];
   return {
     stack: desired.stack,
     situation: classifyDiff(input, services.length > 0, changes),
@@ -145,29 +146,4 @@ function diffTasks(
   const isComplete = replicas.length - ended.length >= (getReplicas(service.Spec) ?? replicas.length);
   if (ended[0] && !isComplete)
     add('start', oneShot ? 'one-shot-failed' : 'stopped', { ...subject, detail: describeTask(swarm, ended[0].task) });
-}
-
-/** Renaming a volume is allowed, but its data must not drop out of use silently. */
-function listLeftVolumes({ desired }: DiffInput, services: readonly SwarmService[]): readonly string[] {
-  return services.flatMap((service) => {
-    const key = getServiceKey(service, desired.project);
-    const volumeAt = desired.services.find(({ name }) => name === key)?.volumeAt;
-    return (service.Spec.TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source, Target }) => {
-      const wanted = volumeAt?.[Target];
-      // A restore reports its own switch to a new generation.
-      if (Type !== 'volume' || !Source || !wanted || wanted === Source || /_g\d+$/.test(wanted)) return [];
-      return [`volume ${Source} with the data of ${key} (${Target}) is left behind; ${key} gets the volume ${wanted}`];
-    });
-  });
-}
-
-/** A manager does not know the volumes of other nodes, so this cannot be refused as it is on Compose. */
-function listChangedVolumes({ desired, applied }: DiffInput): readonly string[] {
-  return desired.volumes
-    .filter(
-      ({ name, hash }) =>
-        hash !== '' &&
-        applied?.desired.volumes.some((old) => old.name === name && old.hash !== '' && old.hash !== hash),
-    )
-    .map(({ name }) => `the definition of volume ${name} changed, but a node that already has it keeps it as it is`);
 }

@@ -33,6 +33,19 @@ describe('the plan', () => {
     expect(shop.listCalls()).toEqual(['update shop_web']);
   });
 
+  it('warns if new constraints take a service away from its local volume', async () => {
+    const volumes = { volumes: { data: {} } };
+    const placed = (constraint: string) => {
+      const deploy = { placement: { constraints: [constraint] } };
+      return { db: { ...WEB, volumes: ['data:/data'], deploy }, web: { ...WEB, deploy } };
+    };
+    await deploy(placed('node.hostname == worker1'), '', volumes);
+    shop.declare(placed('node.role == worker'), '', volumes);
+    expect((await shop.evaluate()).diff.leaves).toBeUndefined();
+    shop.declare(placed('node.hostname == worker2'), '', volumes);
+    expect((await shop.evaluate()).diff.leaves).toEqual([expect.stringMatching(/shop_data .* of db .* on worker1/)]);
+  });
+
   it('finds manual changes, and hides a value that it does not know', async () => {
     await deploy({ a: WEB, b: WEB, c: WEB });
     shop.edit('a', { Env: ['EXTRA=Zx81-unknown'] });
