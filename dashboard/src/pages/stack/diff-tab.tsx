@@ -1,4 +1,5 @@
 // What a deploy of the newest commit would change, field by field, and the hooks that it would run.
+
 import { Button, Group, Stack, Text } from '@mantine/core';
 import { CircleCheck } from 'lucide-react';
 import type { DiffResult } from '../../../../src/app/deployments/diff.ts';
@@ -11,10 +12,11 @@ import type { Diagnostic } from '../../../../src/core/spec/diagnostic.ts';
 import { ApiError, stackPath } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { escapeLine } from './log-text.ts';
-import { CommitId, HelpText } from './parts.tsx';
+import { CommitId } from './parts.tsx';
 import type { TabProps } from './queries.ts';
 
 /** A commit that changes a suspended stack causes no event. A plan is too expensive to ask for more often. */
@@ -125,12 +127,12 @@ function Diagnostics({ diagnostics }: { readonly diagnostics: readonly Diagnosti
         )}
         {detail && (
           <div>
-            <HelpText text={detail} />
+            <Message text={detail} />
           </div>
         )}
         {help && (
           <div className="next-step">
-            <b>Next step:</b> <HelpText text={help} />
+            <b>Next step:</b> <Message text={help} />
           </div>
         )}
       </Banner>
@@ -148,7 +150,7 @@ function Changes({
     <>
       {warnings.map((warning) => (
         <Banner key={warning} tone="warn" title="Warning">
-          <HelpText text={warning} />
+          <Message text={warning} />
         </Banner>
       ))}
       {changes.length === 0 ? (
@@ -183,7 +185,7 @@ function ChangeList({ changes }: { readonly changes: readonly Change[] }) {
             <b>{service || name}</b>
             {service && <span className="mono dimmed">{name}</span>}
             <span>
-              <HelpText text={CAUSES[cause]} />
+              <Message text={CAUSES[cause]} />
               {detail && ` (${detail})`}
             </span>
             {fields.length > 0 && (

@@ -34,17 +34,3 @@ export const CommitId = ({ id }: { readonly id: string }) => (
     {id.slice(0, 7)}
   </span>
 );
-
-/** Shows the parts of a help text that are in backticks as code. */
-export function HelpText({ text }: { readonly text: string }) {
-  return text.split('`').map((part, index) =>
-    index % 2 === 1 ? (
-      // biome-ignore lint/suspicious/noArrayIndexKey: the parts have no identity but their position
-      <code key={index} className="inline-code">
-        {part}
-      </code>
-    ) : (
-      part
-    ),
-  );
-}

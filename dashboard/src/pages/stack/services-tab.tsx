@@ -1,16 +1,17 @@
 // A stack's services with their containers or Swarm tasks, and its conditions.
+
 import { Anchor, Stack } from '@mantine/core';
 import { Boxes } from 'lucide-react';
 import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
 import type { PublishedPort } from '../../../../src/core/state/desired.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import type { Appearance } from '../../status/stack-status.ts';
-import { HelpText } from './parts.tsx';
 import { type TabProps, useServices } from './queries.ts';
 
 function describeInstance({ state, health, exitCode, error }: ServiceInstance, isOneShot: boolean): Appearance {
@@ -118,7 +119,7 @@ export function ServicesTab({ stack, status: { conditions } }: TabProps) {
               <Banner tone="warn" title="Cannot read the containers: these are the services of the last deploy">
                 {error.code}: {error.message}
                 <div>
-                  <HelpText text={error.help} />
+                  <Message text={error.help} />
                 </div>
               </Banner>
             )}

@@ -1,16 +1,18 @@
 // The top of the stack page: what is wrong and what to do, a running hook, and the main facts.
+
 import { Anchor, Button, Paper } from '@mantine/core';
 import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
 import { Banner } from '../../components/banner.tsx';
+import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
-import { CommitId, describeOutcome, HelpText } from './parts.tsx';
+import { CommitId, describeOutcome } from './parts.tsx';
 import { useHookRuns, useOverview } from './queries.ts';
 
 const TONES = { info: 'paused', warning: 'warn', error: 'bad' } as const;
@@ -53,7 +55,7 @@ function ProblemBanner({ stack, problem }: { readonly stack: string; readonly pr
         </span>
       </div>
       <div className="next-step">
-        <b>Next step:</b> <HelpText text={help} />
+        <b>Next step:</b> <Message text={help} />
       </div>
     </Banner>
   );
