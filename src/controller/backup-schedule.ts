@@ -21,7 +21,7 @@ export interface BackupScheduleOptions {
   readonly emit: (stack: string, level: 'info' | 'error', reason: EventReason, message: string) => void;
   readonly log: Log;
   /** An unreachable stack stays due. By default every stack counts as reachable. */
-  readonly isReachable?: (stack: string) => boolean;
+  readonly isStackReachable?: (stack: string) => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -44,7 +44,7 @@ export class BackupSchedule {
   }
 
   #isAvailable(stack: string): boolean {
-    return !this.#busyNodes.has(getNodeName(stack)) && (this.#options.isReachable?.(stack) ?? true);
+    return !this.#busyNodes.has(getNodeName(stack)) && (this.#options.isStackReachable?.(stack) ?? true);
   }
 
   /**

@@ -142,7 +142,7 @@ export class Controller {
       emit,
       log,
       signal,
-      isReachable: (stack) => this.#nodes.isStackReachable(stack),
+      isStackReachable: (stack) => this.#nodes.isStackReachable(stack),
       hint: (stack) => queue.hint(stack, 'backup'),
     });
     this.#status = new StatusPublisher(scope);

@@ -233,7 +233,11 @@ it('skips only the scheduled backups and drills of an unreachable node', async (
     signal: never,
     isReachable: (node: string) => reachable.has(node),
   };
-  const backups = new BackupSchedule({ ...options, hint: (stack) => void due.push(stack) });
+  const backups = new BackupSchedule({
+    ...options,
+    isStackReachable: (stack) => reachable.has(getNodeName(stack)),
+    hint: (stack) => void due.push(stack),
+  });
   const drills = new DrillSchedule(options);
   const snapshot = await readSnapshot();
   const runSchedules = async () => {
