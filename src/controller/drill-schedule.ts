@@ -8,10 +8,15 @@ import { isDrillDue, updateDrillBackoff } from '../operations/restore/drill/dril
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { BackupScheduleOptions } from './backup-schedule.ts';
 
-export class DrillSchedule {
-  readonly #options: Omit<BackupScheduleOptions, 'hint'>;
+interface DrillScheduleOptions extends Omit<BackupScheduleOptions, 'hint' | 'isStackReachable'> {
+  /** The stacks of an unreachable node stay due. By default every node counts as reachable. */
+  readonly isReachable?: (node: string) => boolean;
+}
 
-  constructor(options: Omit<BackupScheduleOptions, 'hint'>) {
+export class DrillSchedule {
+  readonly #options: DrillScheduleOptions;
+
+  constructor(options: DrillScheduleOptions) {
     this.#options = options;
   }
 
