@@ -11,7 +11,7 @@ import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
 import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts';
 
-export class ArchiveSource implements Source {
+export class ArchiveSource implements Required<Source> {
   readonly #upstream: Source;
   readonly #deps: Dependencies;
   readonly #archives: ArchiveStore;
@@ -45,6 +45,10 @@ export class ArchiveSource implements Source {
 
   tip(): Promise<string | null> {
     return this.#upstream.tip();
+  }
+
+  async listUncommitted(): Promise<readonly string[]> {
+    return (await this.#upstream.listUncommitted?.()) ?? [];
   }
 
   async commit(id: string): Promise<CommitFacts> {
