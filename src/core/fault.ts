@@ -41,7 +41,7 @@ export const FAULTS = {
   },
   SWARM_CHANGED: {
     retry: 'manual',
-    help: "check the node's `host` and `managers`; if the Swarm was created anew, run `windlass nodes accept NODE`",
+    help: "check the node's `host` and `managers`; if the Swarm was recreated, run `windlass nodes accept NODE`",
   },
   COMPOSE_MISSING: { retry: 'manual', help: 'install the Docker Compose plugin, version 2.40 or newer' },
   COMPOSE_INVALID: {
