@@ -149,6 +149,7 @@ export async function benchBackup(): Promise<readonly Row[]> {
     return [
       {
         bench: 'backup',
+        kind: 'in-process',
         stacks: 1,
         oursMs: round(median(first)),
         peer: PEER,
@@ -160,6 +161,7 @@ export async function benchBackup(): Promise<readonly Row[]> {
       },
       {
         bench: 'backup-unchanged',
+        kind: 'in-process',
         stacks: 1,
         oursMs: round(median(unchanged)),
         peer: PEER,
@@ -170,6 +172,7 @@ export async function benchBackup(): Promise<readonly Row[]> {
       },
       {
         bench: 'restore',
+        kind: 'in-process',
         stacks: 1,
         oursMs: round(median(restores)),
         peer: PEER_RESTORE,
@@ -275,6 +278,7 @@ async function measureDowntime(layout: Layout, mib: number): Promise<Row> {
     const uncompressedMs = readDowntimeMs();
     return {
       bench: `backup-downtime-${layout.name}`,
+      kind: 'in-process',
       stacks: 1,
       oursMs: median(ours),
       peer: `docker stop; ${PEER}; docker start`,

@@ -87,6 +87,7 @@ async function benchPass(target: Target, bench: string, changes: number): Promis
   const [oursMs, peerMs] = [median(withStreams), median(without)];
   return {
     bench,
+    kind: 'simulated',
     stacks: target.names.length,
     oursMs: round(oursMs),
     peer: 'no open stream',
@@ -119,6 +120,7 @@ async function benchOverview(target: Target): Promise<Row> {
     for (let index = 0; index < PAGE_LOADS; index++) times.push(await timeOverview(browser, target));
     return {
       bench: 'overview-usable',
+      kind: 'simulated',
       stacks: target.names.length,
       oursMs: round(median(times)),
       peer: '',

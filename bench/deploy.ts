@@ -45,6 +45,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
     const rows: Row[] = [
       {
         bench: 'deploy-overhead',
+        kind: 'in-process',
         stacks: 1,
         oursMs: round(median(ours) - median(peers)),
         peer: 'docker compose up -d --wait',
@@ -89,6 +90,7 @@ export async function benchDeploy(): Promise<readonly Row[]> {
     await controller.stop();
     rows.push({
       bench: 'push-to-converge',
+      kind: 'in-process',
       stacks: 1,
       oursMs: round(median(latencies)),
       peer: '',

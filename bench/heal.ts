@@ -50,6 +50,7 @@ export async function benchHeal(): Promise<readonly Row[]> {
     return [
       {
         bench: 'kill-to-heal',
+        kind: 'in-process',
         stacks: RUNS,
         oursMs: round(median(latencies)),
         peer: '',

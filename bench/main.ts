@@ -31,6 +31,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossR
     return [
       {
         bench,
+        kind: 'in-process',
         stacks: cells,
         oursMs,
         peer: '',

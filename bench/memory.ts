@@ -24,6 +24,7 @@ export async function benchMemory(size: number): Promise<readonly MemoryRow[]> {
       const { idleMib, peakMib } = JSON.parse(stdout) as { readonly idleMib: number; readonly peakMib: number };
       return {
         bench,
+        kind: 'simulated',
         stacks: size,
         oursMib: idleMib,
         peer: '',

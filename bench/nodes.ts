@@ -70,6 +70,7 @@ export async function benchNodes(): Promise<readonly Row[]> {
     return [
       {
         bench: 'push-with-silent-node',
+        kind: 'in-process',
         stacks: NODES.length,
         oursMs: round(median(times)),
         peer: 'all nodes reachable',

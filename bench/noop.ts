@@ -59,6 +59,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
     return [
       {
         bench: 'noop-warm',
+        kind: isRealEngine ? 'in-process' : 'simulated',
         stacks: size,
         oursMs: round(median(warm)),
         peer: isRealEngine ? 'docker compose up -d, one after the other' : '',
@@ -69,6 +70,7 @@ export async function benchNoop(size: number): Promise<readonly Row[]> {
       },
       {
         bench: 'noop-cold',
+        kind: isRealEngine ? 'in-process' : 'simulated',
         stacks: size,
         oursMs: round(coldMs),
         peer: '',

@@ -66,6 +66,7 @@ export async function benchSwarm(size: number): Promise<readonly Row[]> {
     return [
       {
         bench: 'swarm-noop-plan',
+        kind: 'command',
         stacks: size,
         oursMs: round(oursMs),
         peer: 'docker stack deploy per stack',

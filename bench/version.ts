@@ -19,6 +19,7 @@ export async function benchVersion(): Promise<Row> {
   }
   return {
     bench: 'version',
+    kind: 'command',
     stacks: 0,
     oursMs: round(median(times)),
     peer: 'node -e 0',
