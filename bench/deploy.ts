@@ -44,15 +44,15 @@ export async function benchDeploy(): Promise<readonly Row[]> {
     }
     const rows: Row[] = [
       {
-        bench: 'deploy-overhead',
+        bench: 'deploy',
         kind: 'in-process',
         stacks: 1,
-        oursMs: round(median(ours) - median(peers)),
+        oursMs: round(median(ours)),
         peer: 'docker compose up -d --wait',
         peerMs: round(median(peers)),
         ratio: round(median(peers) / median(ours)),
-        budgetMs: 150,
-        note: `fetch, load, resolve, deploy of 2 recreated services in ${round(median(ours))} ms, settle 0; median of ${RUNS}`,
+        budgetMs: round(median(peers) + 150),
+        note: `from the fetch until 2 recreated services run, settle 0; median of ${RUNS}`,
       },
     ];
 

@@ -1,17 +1,17 @@
 // `npm run bench`: measures Windlass and a comparable command (the peer) in one run, and prints one row per result.
 //   npm run bench -- [--only NAME] [--stacks N] [--json]
-// Up to 200 stacks run on the real engine. Larger fleets use the simulator, which the row's note states.
+// Each row states its kind (see rig.ts). Only `command` rows include the start of the program.
 import { parseArgs } from 'node:util';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
+import { benchCommands } from './commands.ts';
 import { benchDashboard } from './dashboard.ts';
 import { benchDeploy } from './deploy.ts';
+import { type AnyRow, formatRow } from './format.ts';
 import { benchHeal } from './heal.ts';
-import { benchMemory, type MemoryRow } from './memory.ts';
+import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
-import { benchNoop } from './noop.ts';
-import { bench as benchPlanEngine } from './plan-engine.ts';
-import type { Row } from './rig.ts';
-import { benchRollout, type LossRow } from './rollout.ts';
+import { benchPlanEngine } from './plan-engine.ts';
+import { benchRollout } from './rollout.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchVersion } from './version.ts';
 
@@ -24,30 +24,10 @@ if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks 
   process.exit(3);
 }
 
-const BENCHMARKS: Record<string, () => Promise<readonly (Row | MemoryRow | LossRow)[]>> = {
+const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
+  commands: () => benchCommands(stacks ?? 100),
   version: async () => [await benchVersion()],
-  'plan-engine': async () => {
-    const { bench, oursMs, cells } = await benchPlanEngine();
-    return [
-      {
-        bench,
-        kind: 'in-process',
-        stacks: cells,
-        oursMs,
-        peer: '',
-        peerMs: null,
-        ratio: null,
-        budgetMs: 1_000,
-        note: `${cells} cells of no-op steps`,
-      },
-    ];
-  },
-  noop: async () => {
-    const sizes = stacks === undefined ? [1, 100, 1_000] : [stacks];
-    const rows: Row[] = [];
-    for (const size of sizes) rows.push(...(await benchNoop(size)));
-    return rows;
-  },
+  'plan-engine': async () => [await benchPlanEngine()],
   deploy: () => benchDeploy(),
   heal: () => benchHeal(),
   rollout: () => benchRollout(),
@@ -66,23 +46,7 @@ if (!names.every((name) => name in BENCHMARKS)) {
 }
 for (const name of names) {
   process.stderr.write(`bench: ${name} …\n`);
-  for (const row of await BENCHMARKS[name]!()) {
-    if (values.json) process.stdout.write(`${JSON.stringify(row)}\n`);
-    else if ('lost' in row)
-      process.stdout.write(`${row.bench.padEnd(40)} lost ${row.lost.join(' ')} of ${row.requests}   ${row.note}\n`);
-    else if ('oursMib' in row) {
-      const budget = `budget ${row.budgetMib} MiB: ${row.oursMib <= row.budgetMib ? 'met' : 'MISSED'}`;
-      process.stdout.write(
-        `${row.bench.padEnd(28)} ${String(row.stacks).padStart(6)}   ${row.oursMib} MiB   ${budget}   ${row.note}\n`,
-      );
-    } else {
-      const peer = row.peerMs === null ? '' : `   ${row.peer}: ${row.peerMs} ms   ${row.ratio} ×`;
-      const budget =
-        row.budgetMs === null ? '' : `   budget ${row.budgetMs} ms: ${row.oursMs <= row.budgetMs ? 'met' : 'MISSED'}`;
-      process.stdout.write(
-        `${row.bench.padEnd(28)} ${String(row.stacks).padStart(6)}   ${row.oursMs} ms${peer}${budget}   ${row.note}\n`,
-      );
-    }
-  }
+  for (const row of await BENCHMARKS[name]!())
+    process.stdout.write(`${values.json ? JSON.stringify(row) : formatRow(row)}\n`);
 }
 process.exit(0);

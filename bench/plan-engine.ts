@@ -2,8 +2,9 @@
 import { silentObserver } from '../src/engine/observers/silent.ts';
 import { Plan } from '../src/engine/plan.ts';
 import { NoopStep } from '../src/engine/step.ts';
+import { type Row, round } from './rig.ts';
 
-export async function bench(): Promise<{ bench: string; oursMs: number; cells: number }> {
+export async function benchPlanEngine(): Promise<Row> {
   const build = () => {
     const plan = new Plan('bench');
     const phase = plan.addPhase('all');
@@ -13,5 +14,15 @@ export async function bench(): Promise<{ bench: string; oursMs: number; cells: n
   };
   const startedAt = performance.now();
   const { cells } = await build().execute({ progress: silentObserver });
-  return { bench: 'plan-engine', oursMs: performance.now() - startedAt, cells: cells.length };
+  return {
+    bench: 'plan-engine',
+    kind: 'in-process',
+    stacks: cells.length,
+    oursMs: round(performance.now() - startedAt),
+    peer: '',
+    peerMs: null,
+    ratio: null,
+    budgetMs: 1_000,
+    note: `${cells.length} cells of no-op steps`,
+  };
 }

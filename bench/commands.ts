@@ -1,0 +1,104 @@
+// Times whole commands on one fleet, beside Docker Compose run for four stacks at a time.
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { BenchFleet, docker } from './fleet.ts';
+import { getProgram, timeWindlass } from './program.ts';
+import { benchScheduledResync } from './resync.ts';
+import { compareTimes, measureMs, median, type Row } from './rig.ts';
+
+const PARALLEL = 4;
+const RUNS = 5;
+const SETTLE_MS = 10_000;
+const CHANGED_SHARE = 0.2;
+/** Without networks, because an engine's default address pools hold only about 30. */
+const COMPOSE_FILE = `services:
+  side: &base
+    image: windlass-test/busybox:1
+    command: sleep 2147483647
+    network_mode: none
+    stop_grace_period: 0s
+  web:
+    <<: *base
+    volumes: ["./conf:/conf:ro"]
+`;
+
+function timeCompose(fleet: BenchFleet, names: readonly string[], ...args: readonly string[]): Promise<number> {
+  const remaining = names.values();
+  const work = async (): Promise<void> => {
+    for (const name of remaining)
+      await promisify(execFile)('docker', ['compose', '-f', fleet.projectFile(name), ...args]);
+  };
+  return measureMs(() => Promise.all(Array.from({ length: PARALLEL }, work)));
+}
+
+const writeEach = (names: readonly string[], file: string, text: (name: string) => string): Record<string, string> =>
+  Object.fromEntries(names.map((name) => [`stacks/${name}/${file}`, text(name)]));
+
+const listContainers = (): readonly string[] =>
+  docker('ps', '-aq', '--filter', 'name=^wlt-bench-[0-9]').split('\n').filter(Boolean);
+
+export async function benchCommands(size: number): Promise<readonly Row[]> {
+  getProgram();
+  const fleet = new BenchFleet(size);
+  try {
+    const { names } = fleet;
+    const changed = names.slice(0, Math.ceil(size * CHANGED_SHARE));
+    fleet.commit({
+      ...writeEach(names, 'compose.yaml', () => COMPOSE_FILE),
+      ...writeEach(names, 'conf', (name) => name),
+    });
+    const peer = {
+      validate: await timeCompose(fleet, names, 'config', '-q'),
+      first: await timeCompose(fleet, names, 'up', '-d'),
+      noop: await timeCompose(fleet, names, 'up', '-d'),
+      update: SETTLE_MS + (await timeCompose(fleet, changed, 'up', '-d', '--force-recreate', 'web')),
+    };
+    docker('rm', '-f', ...listContainers());
+
+    const row = (
+      bench: string,
+      oursMs: number,
+      peer: string,
+      peerMs: number,
+      budget: number | null,
+      note: string,
+    ): Row => ({
+      bench,
+      kind: 'command',
+      stacks: size,
+      peer: `docker compose ${peer}`,
+      ...compareTimes(oursMs, peerMs, budget),
+      note,
+    });
+    const repeat = (...args: readonly string[]): number =>
+      median(Array.from({ length: RUNS }, () => timeWindlass(fleet, ...args)));
+
+    const validateMs = timeWindlass(fleet, 'validate');
+    const firstMs = timeWindlass(fleet, 'apply', '--yes', '--settle', '1s');
+    // The exit code fails the benchmark unless the plan is empty.
+    const planMs = repeat('plan', '--detailed-exitcode');
+    const before = new Set(listContainers());
+    fleet.commit(writeEach(changed, 'conf', () => 'changed'));
+    const updateMs = timeWindlass(fleet, 'apply', '--yes', '--settle', `${SETTLE_MS}ms`);
+    const recreated = listContainers().filter((id) => !before.has(id)).length;
+    if (recreated !== changed.length) throw new Error(`${recreated} containers were recreated, not ${changed.length}`);
+    const onceMs = repeat('run', '--once');
+    return [
+      row('validate', validateMs, 'config -q', peer.validate, 1, 'with an empty state'),
+      row('apply-first', firstMs, 'up -d', peer.first, 1.15, 'after validate; settle 1 s'),
+      row('plan-noop', planMs, 'up -d', peer.noop, 0.15, `median of ${RUNS}`),
+      row(
+        'apply-changed',
+        updateMs,
+        'up -d --force-recreate',
+        peer.update,
+        1.25,
+        `${changed.length} stacks changed; both include one settle window of 10 s`,
+      ),
+      row('run-once-noop', onceMs, 'up -d', peer.noop, null, `a full resync from cron or a timer; median of ${RUNS}`),
+      await benchScheduledResync(fleet, peer.noop),
+    ];
+  } finally {
+    await fleet.dispose();
+  }
+}

@@ -1,0 +1,21 @@
+// One line of text for each kind of result.
+import type { MemoryRow } from './memory.ts';
+import type { Row } from './rig.ts';
+import type { LossRow } from './rollout.ts';
+
+export type AnyRow = Row | MemoryRow | LossRow;
+
+const formatBudget = (value: number, budget: number | null, unit: string): string =>
+  budget === null ? '' : `budget ${budget} ${unit}: ${value <= budget ? 'met' : 'MISSED'}`;
+
+function listResults(row: AnyRow): readonly string[] {
+  if ('lost' in row) return [`lost ${row.lost.join(' ')} of ${row.requests}`];
+  const size = `${row.kind.padEnd(10)} ${String(row.stacks).padStart(6)}`;
+  if ('oursMib' in row) return [size, `${row.oursMib} MiB`, formatBudget(row.oursMib, row.budgetMib, 'MiB')];
+  const peer =
+    row.peerMs === null ? '' : `${Math.round((100 * row.oursMs) / row.peerMs)} % of ${row.peerMs} ms (${row.peer})`;
+  return [size, `${row.oursMs} ms`, peer, formatBudget(row.oursMs, row.budgetMs, 'ms')];
+}
+
+export const formatRow = (row: AnyRow): string =>
+  [row.bench.padEnd(28), ...listResults(row), row.note].filter(Boolean).join('   ');
