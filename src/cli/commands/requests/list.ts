@@ -13,7 +13,7 @@ export const command: Command = {
   details:
     'With an ID, shows who has signed and why the request is pending. In a clone on another machine, reads the status document that the controller publishes.',
   usage: '[ID]',
-  example: 'windlass requests purge-shop-2026-12-01-1f2e',
+  example: 'windlass requests purge-shop-20261201-4f2a',
   arity: [0, 1],
   remote: true,
   localFlags: ['published'],
