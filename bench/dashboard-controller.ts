@@ -7,13 +7,12 @@ import { App } from '../src/app/app.ts';
 import { openDependencies } from '../src/bootstrap/dependencies.ts';
 import { keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
-import type { ObservedIndex } from '../src/core/diff/observed-index.ts';
 import { formatState } from '../src/core/status/format-condition.ts';
 import { OperationContext } from '../src/operations/context.ts';
-import { buildAppliedRecord } from '../src/operations/deploy/steps/record.ts';
 import { startServer } from '../src/server/server.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import { SimWorld } from '../test/sim/docker/world.ts';
+import { seedFleet } from './seed.ts';
 
 export interface PassOrder {
   readonly durationMs: number;
@@ -21,7 +20,6 @@ export interface PassOrder {
   readonly changes: number;
 }
 
-const SEED_BATCH = 16;
 /** A pass on the simulator never waits, so without a pause the server would get no time for its streams. */
 const PAUSE_MS = 50;
 
@@ -55,32 +53,6 @@ const { url } = await startServer({
   stop: never,
   forceStop: never,
 });
-
-/** Creates the containers and the records of a deployed fleet. Deploying 1,000 stacks would take several minutes. */
-async function seedFleet(ctx: OperationContext): Promise<readonly string[]> {
-  const snapshot = await ctx.reader.read(await deps.source.fetch());
-  const declared = [...snapshot.fleet.stacks.keys()];
-  const evaluate = async (stacks: readonly string[], index: ObservedIndex) =>
-    (await ctx.revisions.evaluate(stacks, snapshot, index)).filter((stack) => stack.kind === 'evaluated');
-  const emptyEngine = await ctx.observer.observe('all');
-  // Only a few resolved models stay in memory, so each batch is started before the next is resolved.
-  for (let start = 0; start < declared.length; start += SEED_BATCH)
-    for (const { resolved } of await evaluate(declared.slice(start, start + SEED_BATCH), emptyEngine)) {
-      const { project, projectDir, services } = resolved.desired;
-      await deps.engine.up({
-        project,
-        projectDir,
-        model: await resolved.model(never),
-        services: services.map(({ name }) => name),
-        forceRecreate: false,
-        noRecreate: true,
-        signal: never,
-      });
-    }
-  for (const stack of await evaluate(declared, await ctx.observer.observe('all')))
-    deps.store.putApplied(buildAppliedRecord({ ctx, deps }, stack, stack.health.roles));
-  return declared;
-}
 
 /** Returns the time per pass that the process was busy, which includes the server's work between the passes. */
 async function timePasses({ durationMs, changes }: PassOrder): Promise<number> {

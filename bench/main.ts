@@ -4,6 +4,7 @@
 import { parseArgs } from 'node:util';
 import { benchBackup, benchBackupDowntime } from './backup.ts';
 import { benchCommands } from './commands.ts';
+import { benchCommit } from './commit.ts';
 import { benchDashboard } from './dashboard.ts';
 import { benchDeploy } from './deploy.ts';
 import { type AnyRow, formatRow } from './format.ts';
@@ -29,6 +30,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   version: async () => [await benchVersion()],
   'plan-engine': async () => [await benchPlanEngine()],
   deploy: () => benchDeploy(),
+  commit: () => benchCommit(stacks ?? 1_000),
   heal: () => benchHeal(),
   rollout: () => benchRollout(),
   nodes: () => benchNodes(),
