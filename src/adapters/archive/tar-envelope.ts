@@ -1,5 +1,6 @@
 // Streams the outer tar of a .bak or .bkg file. It contains only regular files with names that Windlass chooses, and
 // the reader rejects anything that the writer would not produce. The content of blobs is not inspected.
+import { computeTarChecksum, encodePaxHeader, encodeTarHeader } from '../../core/archive/tar-writer.ts';
 import { Fault } from '../../core/fault.ts';
 
 const BLOCK = 512;
@@ -37,50 +38,12 @@ export async function* writeEnvelope(files: AsyncIterable<EnvelopeFile>): AsyncG
 }
 
 function encodeFileHeader(name: string, sizeBytes: number): Uint8Array {
-  if (sizeBytes <= MAX_OCTAL) return encodeHeaderBlock(name, sizeBytes, '0');
-  const record = paxRecord('size', String(sizeBytes));
-  const padded = Buffer.alloc(Math.ceil(record.length / BLOCK) * BLOCK);
-  padded.write(record, 'latin1');
+  if (sizeBytes <= MAX_OCTAL) return encodeTarHeader(name, sizeBytes, '0');
   // A reader without pax support sees size zero and fails at the next block, instead of skipping to a wrong offset.
   return Buffer.concat([
-    encodeHeaderBlock(`pax/${name}`.slice(0, 100), record.length, 'x'),
-    padded,
-    encodeHeaderBlock(name, 0, '0'),
+    encodePaxHeader(name, { size: Buffer.from(String(sizeBytes)) }),
+    encodeTarHeader(name, 0, '0'),
   ]);
-}
-
-/** Formats `LENGTH KEY=VALUE\n`, where LENGTH includes its own digits. */
-function paxRecord(key: string, value: string): string {
-  const rest = ` ${key}=${value}\n`;
-  let length = rest.length + 1;
-  while (String(length).length + rest.length !== length) length = String(length).length + rest.length;
-  return `${length}${rest}`;
-}
-
-function encodeHeaderBlock(name: string, sizeBytes: number, type: '0' | 'x'): Buffer {
-  const header = Buffer.alloc(BLOCK);
-  const writeOctal = (value: number, offset: number, width: number) =>
-    header.write(`${value.toString(8).padStart(width - 1, '0')}\0`, offset, 'latin1');
-  header.write(name, 0, 'latin1');
-  writeOctal(0o644, 100, 8);
-  writeOctal(0, 108, 8);
-  writeOctal(0, 116, 8);
-  writeOctal(sizeBytes, 124, 12);
-  writeOctal(0, 136, 12);
-  header.fill(' ', 148, 156);
-  header.write(type, 156, 'latin1');
-  header.write('ustar\x0000', 257, 'latin1');
-  writeOctal(0, 329, 8);
-  writeOctal(0, 337, 8);
-  header.write(`${computeChecksum(header).toString(8).padStart(6, '0')}\0 `, 148, 'latin1');
-  return header;
-}
-
-/** Computes the header checksum, for which the checksum field itself counts as spaces. */
-function computeChecksum(header: Uint8Array): number {
-  let sum = 0;
-  for (let index = 0; index < BLOCK; index++) sum += index >= 148 && index < 156 ? 0x20 : header[index]!;
-  return sum;
 }
 
 /**
@@ -157,7 +120,7 @@ function parseHeader(bytes: Uint8Array): {
       'not a complete Windlass archive; only files from `windlass backups export` can be imported',
     );
   const sum = /^([0-7]{6})\0 $/.exec(text(148, 156));
-  if (!sum || Number.parseInt(sum[1]!, 8) !== computeChecksum(header))
+  if (!sum || Number.parseInt(sum[1]!, 8) !== computeTarChecksum(header))
     throw new Fault('ARCHIVE_INVALID', 'the archive is damaged: a tar header has a wrong checksum');
   const type = text(156, 157);
   const quotedName = JSON.stringify(text(0, 100).replace(/\0+$/, '')).slice(0, 120);

@@ -16,6 +16,7 @@ import { FETCHED_REF, Mirror, PIN_REFS, PREVIOUS_REF, TIP_REF } from './mirror.t
 import { CatFileReader } from './objects/cat-file-reader.ts';
 import { InProcessReader } from './objects/in-process-reader.ts';
 import { type ObjectReader, requireOid } from './objects/object-reader.ts';
+import { streamBlobs } from './objects/stream-blobs.ts';
 import { TreeReader } from './objects/tree-reader.ts';
 import { findRepository, readRef, writeRef } from './ref-files.ts';
 import { parseAddress, type SourceAddress } from './source-address.ts';
@@ -179,6 +180,11 @@ class GitSource implements Source {
     const { type, bytes } = await reader.read(requireOid(oid), Math.min(maxBytes, this.#limits.blobBytes));
     if (type !== 'blob') throw new Fault('GIT_REFUSED', `${oid} is a ${type}, not a file`, { data: { oid } });
     return bytes;
+  }
+
+  async *streamBlobs(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> {
+    if ((await this.#open()).hasClient)
+      yield* streamBlobs(this.#mirror.dir, this.#programs, oids, Math.min(maxBytes, this.#limits.blobBytes));
   }
 
   async object(oid: string): Promise<SignedObject> {

@@ -14,8 +14,13 @@ import { findSchemaError } from './schema-check.ts';
 
 export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
-/** Version 2 adds restic payloads, 3 adds `requestedPorts`, and 4 adds `mounts` and more kinds of payload. */
-export const MANIFEST_VERSION = 4;
+/**
+ * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
+ * of payload, and 5 adds packed files.
+ */
+export const MANIFEST_VERSION = 5;
+/** The version of a new archive without packed files. */
+export const UNPACKED_VERSION = 4;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -40,6 +45,18 @@ export type BlobRef = Static<typeof Blob>;
 /** A small file that is stored uncompressed. The blob holds its content, or the target if it is a symlink. */
 const FileRecord = Type.Object({ path: Path, mode: oneOf(['100644', '100755', '120000']), blob: Blob }, strict);
 export type FileRecord = Static<typeof FileRecord>;
+
+/** Files from git that are kept in tar files instead of a blob each. The manifest does not list their paths. */
+const PackedFiles = Type.Object(
+  {
+    count: Type.Integer({ minimum: 1, maximum: 200_000 }),
+    /** Identifies the paths, modes and git IDs, so that a backup of the same files can reuse the packs. */
+    listingDigest: Digest,
+    packs: Type.Array(Blob, { minItems: 1, maxItems: 100_000 }),
+  },
+  strict,
+);
+export type PackedFiles = Static<typeof PackedFiles>;
 
 const Payload = Type.Object(
   {
@@ -130,6 +147,8 @@ const derivableFields = {
         catalog: orNull(Type.Object({ origin: oneOf(['fleet', 'bundled']), directory: Path }, strict)),
         /** Every file in the app's directory. */
         source: Type.Array(FileRecord, { maxItems: 100_000 }),
+        /** Takes the place of `source` if the app has many files. */
+        packedSource: Type.Optional(PackedFiles),
       },
       strict,
     ),
@@ -190,6 +209,8 @@ const derivableFields = {
 
 /** Optional fields. Unlike the fields above, they have no fallback value. */
 const optionalFields = {
+  /** The project files that `files` does not list. */
+  packedFiles: Type.Optional(PackedFiles),
   /** How the backup treated each writable mount. */
   mounts: Type.Optional(Type.Array(Mount, { maxItems: 100_000 })),
   /** The keys of the external volumes that the stack, being a copy, had replaced with its own. */
@@ -425,15 +446,25 @@ export function listManifestBlobs(parsed: ParsedArchive | ParsedGroup): readonly
 /** Returns the blob's restic snapshot, or null if the blob must be in the archive store itself. */
 export function findResticLocation(parsed: ParsedArchive | ParsedGroup, digest: string): ResticLocation | null {
   if (parsed.kind === 'group') return null;
-  const { payloads, files, app, vault } = parsed.manifest;
-  const fileDigests = [...files, ...(app?.source ?? [])].map(({ blob }) => blob.digest);
-  if (fileDigests.includes(digest) || vault.sealed?.digest === digest) return null;
+  const { payloads } = parsed.manifest;
+  if (listFileBlobs(parsed.manifest).some((blob) => blob.digest === digest)) return null;
   const matching = payloads.filter(({ blob }) => blob.digest === digest);
   return matching.every(({ restic }) => restic !== undefined) ? (matching[0]?.restic ?? null) : null;
 }
 
 const listBlobRefs = (manifest: Manifest): readonly BlobRef[] => [
   ...manifest.payloads.map((payload) => payload.blob),
+  ...listFileBlobs(manifest),
+];
+
+const listPacks = ({ packedFiles, app }: Manifest): readonly BlobRef[] => [
+  ...(packedFiles?.packs ?? []),
+  ...(app?.packedSource?.packs ?? []),
+];
+
+/** Lists the blobs other than payloads. */
+const listFileBlobs = (manifest: Manifest): readonly BlobRef[] => [
+  ...listPacks(manifest),
   ...manifest.files.map((file) => file.blob),
   ...(manifest.app?.source ?? []).map((file) => file.blob),
   ...(manifest.vault.sealed === null ? [] : [manifest.vault.sealed]),
@@ -447,6 +478,8 @@ function findArchiveError(manifest: Manifest): string | null {
     if (known !== undefined && known !== sizeBytes) return `lists two sizes for blob ${digest}`;
     sizes.set(digest, sizeBytes);
   }
+  if (manifest.version < 5 && listPacks(manifest).length > 0)
+    return 'has packed files, which its version does not support';
   const names = new Set<string>();
   for (const payload of manifest.payloads) {
     const { kind, name, format, blob, plainDigest, plainBytes, restic } = payload;
@@ -487,11 +520,12 @@ function hasSafeName({ kind, name, anonymous }: PayloadRecord): boolean {
   return name === '.' || checkArchivePath(name) === null;
 }
 
-function findFileError(files: readonly FileRecord[]): string | null {
+/** Checks that the paths are safe and form a tree. */
+export function findFileError(files: readonly { readonly path: string }[]): string | null {
   const paths = new Set<string>();
   for (const { path } of files) {
     // Accept only normalized paths, so that a file cannot appear under two names.
-    const isNormalized = path.split('/').every((part) => part !== '' && part !== '.');
+    const isNormalized = path.isWellFormed() && path.split('/').every((part) => part !== '' && part !== '.');
     if (!isNormalized || checkArchivePath(path) !== null) return `has an unsafe path: ${JSON.stringify(path)}`;
     if (paths.has(path)) return `lists file ${JSON.stringify(path)} twice`;
     paths.add(path);

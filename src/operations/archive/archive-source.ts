@@ -7,6 +7,7 @@ import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { CommitFacts, ListedTag, SignedObject, Source } from '../../ports/source.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { PackReader } from './packed-files.ts';
 import { readArchiveBlob } from './read-archive.ts';
 import { openContent } from './sealed-content.ts';
 import { computeBlobOid, computeSyntheticId, sha1 } from './synthetic-commit.ts';
@@ -15,6 +16,7 @@ export class ArchiveSource implements Required<Source> {
   readonly #upstream: Source;
   readonly #deps: Dependencies;
   readonly #archives: ArchiveStore;
+  readonly #packs: PackReader;
   readonly #planned = new Map<
     string,
     { readonly synthetic: SyntheticCommit; readonly generation: Generation | null }
@@ -26,6 +28,7 @@ export class ArchiveSource implements Required<Source> {
     this.#deps = deps;
     this.#upstream = deps.source;
     this.#archives = archives;
+    this.#packs = new PackReader(archives);
   }
 
   /** Registers a commit and its data generation in memory only, for planning. Returns the commit ID. */
@@ -86,14 +89,24 @@ export class ArchiveSource implements Required<Source> {
       if (bytes.length > maxBytes) throw tooLarge(bytes.length);
       return bytes;
     }
+    const damaged = () => new Fault('ARCHIVE_DAMAGED', `the archived file ${path} does not match its digest`);
+    if (file.isPacked) {
+      const bytes = await this.#packs.read(file.blob!, oid);
+      if (bytes === null) throw damaged();
+      if (bytes.length > maxBytes) throw tooLarge(bytes.length);
+      return bytes;
+    }
     const { digest, sizeBytes } = file.blob!;
     if (!file.sealed && sizeBytes > maxBytes) throw tooLarge(sizeBytes);
     const stored = await readArchiveBlob(this.#archives, digest, sizeBytes);
     const bytes = file.sealed ? (await openContent(this.#deps, path, stored)).bytes : stored;
     if (bytes.length > maxBytes) throw tooLarge(bytes.length);
-    if (computeBlobOid(bytes) !== oid)
-      throw new Fault('ARCHIVE_DAMAGED', `the archived file ${path} does not match its digest`);
+    if (computeBlobOid(bytes) !== oid) throw damaged();
     return bytes;
+  }
+
+  streamBlobs(oids: readonly string[], maxBytes: number): ReturnType<Required<Source>['streamBlobs']> {
+    return this.#upstream.streamBlobs?.(oids, maxBytes) ?? [];
   }
 
   object(oid: string): Promise<SignedObject> {

@@ -26,6 +26,7 @@ import type { TransferListeners } from '../transfer-meter.ts';
 import { withLeases } from '../with-leases.ts';
 import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
+import { createBlobWriter } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
@@ -243,11 +244,6 @@ async function writeArchive(
     });
     await swarm?.assertUnmoved(locations);
     if (restartFault) onRestartFault(restartFault);
-    const put = async (bytes: Uint8Array) => {
-      const blob = await archives.store.putBlob(toStream(bytes), signal);
-      writtenDigests.push(blob.digest);
-      return blob;
-    };
     const manifest = await buildManifest(ctx, subject, appBackup, {
       purpose,
       records,
@@ -255,7 +251,7 @@ async function writeArchive(
       quiesceModes,
       sealed,
       engine: swarm?.engine,
-      put,
+      writer: createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest)),
     });
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
       note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
@@ -303,8 +299,4 @@ async function probeRepository(ctx: OperationContext, stack: LoadedStack, signal
   const { archives } = ctx.deps;
   if (!archives || ((await resolveBackupSettings(ctx, stack)).restic ?? []).length === 0) return;
   (await requireRepository(archives).open(signal)).close();
-}
-
-async function* toStream(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }

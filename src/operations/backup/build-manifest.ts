@@ -1,6 +1,12 @@
 // Builds a backup's manifest and stores the project files and encrypted secrets that it references.
 
-import { type FileRecord, MANIFEST_VERSION, type Manifest, type ManifestVar } from '../../core/archive/manifest.ts';
+import {
+  type FileRecord,
+  MANIFEST_VERSION,
+  type Manifest,
+  type ManifestVar,
+  UNPACKED_VERSION,
+} from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
@@ -20,8 +26,10 @@ import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { withoutOmittedFiles } from '../resolve/paths.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { type BlobWriter, readLastManifest } from './blob-writer.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
 import { describeDataOrigin } from './data-origin.ts';
+import { type GitFile, storeGitFiles } from './project-files.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
@@ -37,20 +45,16 @@ export async function buildManifest(
     readonly sealed: ReadonlyMap<string, SealedFile>;
     /** The engine whose version is recorded, if not that of the stack's node. */
     readonly engine?: Dependencies['engine'] | undefined;
-    readonly put: (bytes: Uint8Array) => Promise<{ digest: string; sizeBytes: number }>;
+    readonly writer: BlobWriter;
   },
 ): Promise<Manifest> {
   const { deps } = ctx;
   const { source, clock, settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { put, records, capture } = contents;
-  const storeFile = async (path: string, mode: string, bytes: Uint8Array): Promise<FileRecord> => ({
-    path,
-    mode: mode as FileRecord['mode'],
-    blob: await put(bytes),
-  });
-  const files: FileRecord[] = [];
+  const { writer, records, capture } = contents;
+  const { put } = writer;
+  const gitFiles: GitFile[] = [];
   for (const { path, mode, oid } of withoutOmittedFiles(stack, desired).files) {
     if (path.startsWith(SEALED_PREFIX))
       throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
@@ -60,11 +64,14 @@ export async function buildManifest(
       /^stacks\/[^/]+$/.test(path) &&
       stack.layout.kind === 'compose' &&
       !stack.layout.files.includes(path);
-    if (mode !== '160000' && !isDocument && !contents.sealed.has(path))
-      files.push(await storeFile(path, mode, await source.blob(oid, MAX_FILE_BYTES)));
+    if (mode !== '160000' && !isDocument && !contents.sealed.has(path)) gitFiles.push({ path, mode, oid });
   }
+  const findPrevious = async () => (await readLastManifest(deps, stack.name))?.packedFiles;
+  const stored = await storeGitFiles(source, gitFiles, writer, findPrevious);
+  const files = [...stored.records];
   for (const [path, { mode, ciphertext }] of contents.sealed)
-    files.push(await storeFile(SEALED_PREFIX + path, mode, ciphertext));
+    files.push({ path: SEALED_PREFIX + path, mode: mode as FileRecord['mode'], blob: await put(ciphertext) });
+  const app = await archiveApp(deps, snapshot, stack, writer);
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
@@ -82,7 +89,7 @@ export async function buildManifest(
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: MANIFEST_VERSION,
+    version: stored.packed || app?.packedSource ? MANIFEST_VERSION : UNPACKED_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
@@ -102,7 +109,7 @@ export async function buildManifest(
             files: [...stack.layout.files],
             profiles: [...stack.layout.profiles],
           },
-    app: await archiveApp(deps, snapshot, stack, storeFile),
+    app,
     vars: Object.fromEntries(
       Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
     ),
@@ -116,6 +123,7 @@ export async function buildManifest(
       }),
     ),
     files,
+    ...(stored.packed ? { packedFiles: stored.packed } : {}),
     images: desired.services.map((service) => {
       const pin = deployedImages[service.name];
       // A manager's own images say nothing about what the other nodes run.
@@ -194,24 +202,24 @@ async function archiveApp(
   deps: Dependencies,
   snapshot: FleetSnapshot,
   stack: LoadedStack,
-  storeFile: (path: string, mode: string, bytes: Uint8Array) => Promise<FileRecord>,
+  writer: BlobWriter,
 ): Promise<Manifest['app']> {
   if (stack.layout.kind !== 'app') return null;
   const { app } = stack.layout;
-  const source: FileRecord[] = [];
+  const described = { name: app.name, version: app.version, catalog: { origin: app.origin, directory: app.directory } };
   if (app.origin === 'bundled') {
+    const source: FileRecord[] = [];
     for (const [path, text] of Object.entries(deps.settings.bundled))
-      if (path.startsWith(`${app.name}/`)) source.push(await storeFile(`apps/${path}`, '100644', Buffer.from(text)));
-  } else
-    for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
-      if (!isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000')
-        source.push(await storeFile(path, mode, await deps.source.blob(oid, MAX_FILE_BYTES)));
-  return {
-    name: app.name,
-    version: app.version,
-    catalog: { origin: app.origin, directory: app.directory },
-    source,
-  };
+      if (path.startsWith(`${app.name}/`))
+        source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
+    return { ...described, source };
+  }
+  const files = snapshot.listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
+    !isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000' ? [{ path, mode, oid }] : [],
+  );
+  const findPrevious = async () => (await readLastManifest(deps, stack.name))?.app?.packedSource;
+  const { records, packed } = await storeGitFiles(deps.source, files, writer, findPrevious);
+  return { ...described, source: [...records], ...(packed ? { packedSource: packed } : {}) };
 }
 
 /** The manifest records only a secret's vault location, never its value or a hash of it. */

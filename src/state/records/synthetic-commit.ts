@@ -11,6 +11,8 @@ export interface SyntheticFile {
   /** The git blob ID of the content. */
   readonly oid: string;
   readonly blob?: { readonly digest: string; readonly sizeBytes: number };
+  /** Set if `blob` is a pack that holds the content among other files. */
+  readonly isPacked?: true;
   readonly text?: string;
   /** Marks a host file: `blob` is its ciphertext, and `oid` that of its plaintext. */
   readonly sealed?: { readonly salt?: string };

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type { ProgramInput, Programs, StreamedChild } from '../../process/run.ts';
 import { buildGitEnvironment, buildMirrorArguments } from '../git-command.ts';
+import { BatchParser, type BatchResponse } from './batch-parser.ts';
 import {
   createDamagedObjectFault,
   createMissingObjectFault,
@@ -18,10 +19,7 @@ import {
 
 const IDLE_MS = 30_000;
 /** A read that takes longer than this is treated as hung. */
-const RESPONSE_TIMEOUT_MS = 60_000;
-/** An oversized object up to this size is read and discarded. Beyond it, restarting git is cheaper. */
-const MAX_SKIP_BYTES = 32 * 1024 * 1024;
-const MAX_HEADER_LENGTH = 200;
+export const RESPONSE_TIMEOUT_MS = 60_000;
 
 interface PendingRead {
   readonly oid: string;
@@ -33,8 +31,23 @@ interface PendingRead {
 }
 
 interface Session {
-  readonly parser: BatchParser;
   readonly child: Promise<StreamedChild>;
+}
+
+export function buildReadCommand(gitDir: string, args: readonly string[]): ProgramInput {
+  return {
+    program: 'git',
+    args: [...buildMirrorArguments(gitDir), ...args],
+    cwd: gitDir,
+    // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
+    env: {
+      ...buildGitEnvironment(gitDir),
+      HOME: '/dev/null',
+      GIT_CONFIG_GLOBAL: '/dev/null',
+      GIT_ALLOW_PROTOCOL: '',
+    },
+    graceMs: 500,
+  };
 }
 
 export class CatFileReader implements ObjectReader {
@@ -60,7 +73,7 @@ export class CatFileReader implements ObjectReader {
   }
 
   async findByPrefix(prefix: string): Promise<readonly string[]> {
-    const command = this.#buildCommand(['rev-parse', `--disambiguate=${prefix}`]);
+    const command = buildReadCommand(this.#gitDir, ['rev-parse', `--disambiguate=${prefix}`]);
     const { exitCode, stdout, stderr } = await this.#programs.run({ ...command, deadlineMs: RESPONSE_TIMEOUT_MS });
     if (exitCode !== 0) throw new Fault('GIT_UNREACHABLE', `cannot expand the object ID ${prefix}: ${stderr}`);
     return stdout.split('\n').filter(isOid);
@@ -81,7 +94,6 @@ export class CatFileReader implements ObjectReader {
         // Git exited before this read was queued, so it was not retried with the others.
         if (this.#session !== session) return this.#retry(request);
         this.#waiting.push(request);
-        session.parser.expect(request.maxBytes);
         if (this.#waiting.length === 1) this.#resetTimers();
         child.stdin.write(`${request.oid}\n`);
       },
@@ -109,10 +121,11 @@ export class CatFileReader implements ObjectReader {
 
   #start(): Session {
     const parser = new BatchParser(
+      () => this.#waiting[0]?.maxBytes ?? 0,
       (response) => this.#handleResponse(response),
       () => void this.#stop(),
     );
-    const session: Session = { parser, child: this.#spawn(parser) };
+    const session: Session = { child: this.#spawn(parser) };
     const onExit = (): void => {
       if (this.#session === session) this.#dropSession();
     };
@@ -123,24 +136,8 @@ export class CatFileReader implements ObjectReader {
     return session;
   }
 
-  #buildCommand(args: readonly string[]): ProgramInput {
-    return {
-      program: 'git',
-      args: [...buildMirrorArguments(this.#gitDir), ...args],
-      cwd: this.#gitDir,
-      // `trust verify` reads untrusted repositories, which must not supply global settings or trigger a fetch.
-      env: {
-        ...buildGitEnvironment(this.#gitDir),
-        HOME: '/dev/null',
-        GIT_CONFIG_GLOBAL: '/dev/null',
-        GIT_ALLOW_PROTOCOL: '',
-      },
-      graceMs: 500,
-    };
-  }
-
   async #spawn(parser: BatchParser): Promise<StreamedChild> {
-    const child = await this.#programs.spawnStream(this.#buildCommand(['cat-file', '--batch']));
+    const child = await this.#programs.spawnStream(buildReadCommand(this.#gitDir, ['cat-file', '--batch']));
     child.stdout.on('data', (chunk: Buffer) => parser.write(chunk));
     child.stdout.resume();
     return child;
@@ -194,95 +191,5 @@ export class CatFileReader implements ObjectReader {
     const lost = this.#waiting;
     this.#waiting = [];
     for (const request of lost) this.#retry(request);
-  }
-}
-
-type BatchResponse =
-  | { readonly kind: 'object'; readonly type: string; readonly bytes: Uint8Array }
-  | { readonly kind: 'missing' }
-  | { readonly kind: 'too-large'; readonly sizeBytes: number };
-
-/** Parses batch responses: `oid SP type SP size LF bytes LF`, or `oid SP missing LF`. */
-class BatchParser {
-  readonly #onResponse: (response: BatchResponse) => void;
-  readonly #onAbort: () => void;
-  readonly #limits: number[] = [];
-  #header = '';
-  #type = '';
-  #parts: Buffer[] = [];
-  /** The number of body bytes still expected, including the final LF. It is -1 while a header is being read. */
-  #remainingBytes = -1;
-  #skipping = false;
-  #isAborted = false;
-
-  constructor(onResponse: (response: BatchResponse) => void, onAbort: () => void) {
-    this.#onResponse = onResponse;
-    this.#onAbort = onAbort;
-  }
-
-  expect(maxBytes: number): void {
-    this.#limits.push(maxBytes);
-  }
-
-  write(chunk: Buffer): void {
-    let offset = 0;
-    while (offset < chunk.length && !this.#isAborted) {
-      offset = this.#remainingBytes < 0 ? this.#readHeader(chunk, offset) : this.#readBody(chunk, offset);
-    }
-  }
-
-  #readHeader(chunk: Buffer, offset: number): number {
-    const end = chunk.indexOf(0x0a, offset);
-    this.#header += chunk.toString('latin1', offset, end < 0 ? chunk.length : end);
-    if (this.#header.length > MAX_HEADER_LENGTH) {
-      this.#abort();
-      return chunk.length;
-    }
-    if (end < 0) return chunk.length;
-    this.#parseHeader();
-    return end + 1;
-  }
-
-  #parseHeader(): void {
-    const [, type = '', size = ''] = this.#header.split(' ');
-    this.#header = '';
-    const maxBytes = this.#limits.shift() ?? 0;
-    if (type === 'missing') {
-      this.#onResponse({ kind: 'missing' });
-      return;
-    }
-    if (!/^\d{1,15}$/.test(size)) {
-      this.#abort();
-      return;
-    }
-    const sizeBytes = Number(size);
-    this.#type = type;
-    this.#remainingBytes = sizeBytes + 1;
-    this.#skipping = sizeBytes > maxBytes;
-    if (!this.#skipping) return;
-    this.#onResponse({ kind: 'too-large', sizeBytes });
-    if (sizeBytes > MAX_SKIP_BYTES) this.#abort();
-  }
-
-  #readBody(chunk: Buffer, offset: number): number {
-    const part = chunk.subarray(offset, offset + this.#remainingBytes);
-    this.#remainingBytes -= part.length;
-    if (!this.#skipping) this.#parts.push(part);
-    if (this.#remainingBytes > 0) return chunk.length;
-    this.#remainingBytes = -1;
-    if (!this.#skipping) {
-      const body = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
-      // Copy the bytes, so that a small blob does not keep the pipe's whole chunk in memory.
-      const bytes = Uint8Array.prototype.slice.call(body, 0, body.length - 1);
-      this.#parts = [];
-      this.#onResponse({ kind: 'object', type: this.#type, bytes });
-    }
-    return offset + part.length;
-  }
-
-  #abort(): void {
-    this.#isAborted = true;
-    this.#parts = [];
-    this.#onAbort();
   }
 }

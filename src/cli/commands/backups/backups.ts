@@ -205,7 +205,7 @@ export const show: Command = {
           (payload) =>
             `payload    ${payload.kind} ${payload.name}: ${payload.entries.count} entries, ${formatSize(payload.plainBytes)} (${payload.restic ? 'in restic' : `${formatSize(payload.blob.sizeBytes)} stored`}), read by ${payload.way}`,
         ),
-        `files      ${manifest.files.length} from git${manifest.app ? `, ${manifest.app.source.length} from the app` : ''}`,
+        `files      ${manifest.files.length + (manifest.packedFiles?.count ?? 0)} from git${manifest.app ? `, ${manifest.app.source.length + (manifest.app.packedSource?.count ?? 0)} from the app` : ''}`,
         `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
         ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
         ...(uncovered.length > 0

@@ -1,6 +1,12 @@
 // Builds the synthetic commit for a restore from the archived stack, the request's overrides and the current providers.
 
-import type { DerivedField, FileRecord, Manifest, ManifestVar } from '../../../core/archive/manifest.ts';
+import {
+  type DerivedField,
+  type FileRecord,
+  findFileError,
+  type Manifest,
+  type ManifestVar,
+} from '../../../core/archive/manifest.ts';
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
 import { SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -11,6 +17,7 @@ import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
 import type { RestoreOverrides } from '../../../state/records/restore-plan.ts';
 import type { SyntheticCommit, SyntheticFile } from '../../../state/records/synthetic-commit.ts';
+import { listPackedFiles } from '../../archive/packed-files.ts';
 import { FOLDER_KEY } from '../../archive/pinned-layout.ts';
 import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
@@ -159,12 +166,9 @@ async function collectStackFiles(
     );
   }
   const name = manifest.app?.name ?? '';
-  const records: FileRecord[] = isApp
-    ? (manifest.app?.source ?? []).map((file) => ({
-        ...file,
-        path: file.path.startsWith(`apps/${name}/`) ? file.path : `apps/${name}/${file.path}`,
-      }))
-    : [...manifest.files];
+  const placeInApp = <File extends { readonly path: string }>(file: File): File =>
+    file.path.startsWith(`apps/${name}/`) ? file : { ...file, path: `apps/${name}/${file.path}` };
+  const records: FileRecord[] = isApp ? (manifest.app?.source ?? []).map(placeInApp) : [...manifest.files];
   if (isApp) records.push(...manifest.files.filter(({ path }) => path.startsWith(SEALED_PREFIX)));
   const files: SyntheticFile[] = [];
   for (const { path, mode, blob } of records) {
@@ -178,7 +182,15 @@ async function collectStackFiles(
       files.push({ ...file, path: restoredPath, oid: computeBlobOid(opened.bytes), sealed: { salt: opened.salt } });
     } else files.push(file);
   }
-  return files;
+  const packed = isApp ? manifest.app?.packedSource : manifest.packedFiles;
+  if (!packed) return files;
+  const unpacked = await listPackedFiles(archives, packed, signal);
+  // The manifest does not list these paths, so they were not checked with it.
+  const error = findFileError([...unpacked, ...(isApp ? (manifest.app?.source ?? []) : manifest.files)]);
+  if (error !== null) throw new Fault('ARCHIVE_HOSTILE', `the archive ${error}`);
+  if (unpacked.some(({ path }) => path.startsWith(SEALED_PREFIX)))
+    throw new Fault('ARCHIVE_HOSTILE', `the archive has a packed file in ${SEALED_PREFIX}, which is reserved`);
+  return [...(isApp ? unpacked.map(placeInApp) : unpacked), ...files];
 }
 
 /** Returns the folder where the loader discovers the project: the one with its Compose file or `.env`. */
@@ -326,9 +338,10 @@ async function collectProviderFiles(
       );
     }
     const { layout } = stack;
+    const ownPaths = new Set(stack.files.map(({ path }) => path));
     const belongsToProvider = (path: string): boolean =>
       path === stack.place.file ||
-      stack.files.some((file) => file.path === path) ||
+      ownPaths.has(path) ||
       (layout.kind === 'app' && path.startsWith(`${layout.app.directory}/`));
     for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
       if (mode !== '160000' && belongsToProvider(path))

@@ -191,8 +191,13 @@ function embedProviderFiles(plan: RestorePlan, providerFiles: ReadonlyMap<string
   const files = plan.made.files.map((file) => {
     const found = file.blob || file.text !== undefined ? undefined : providerFiles.get(file.oid);
     if (!found) return file;
-    const { blob, text } = found;
-    return { ...file, ...(blob ? { blob } : {}), ...(text === undefined ? {} : { text }) };
+    const { blob, isPacked, text } = found;
+    return {
+      ...file,
+      ...(blob ? { blob } : {}),
+      ...(isPacked ? { isPacked } : {}),
+      ...(text === undefined ? {} : { text }),
+    };
   });
   const synthetic = { ...plan.made, files };
   return { ...plan, made: synthetic, commit: computeSyntheticId(synthetic) };

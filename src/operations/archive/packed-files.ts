@@ -1,0 +1,75 @@
+// Reads the project files that an archive keeps in packs.
+import { MAX_PACK_BYTES, type PackedFile, unpackFiles } from '../../core/archive/file-pack.ts';
+import type { BlobRef, PackedFiles } from '../../core/archive/manifest.ts';
+import { computeBlobOid } from '../../core/blob-oid.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
+import type { SyntheticFile } from '../../state/records/synthetic-commit.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { readArchiveBlob } from './read-archive.ts';
+
+/** Files are read roughly in the order of their paths, and so of their packs. */
+const MAX_CACHED_PACKS = 3;
+const CACHE_IDLE_MS = 10_000;
+
+async function readPack(store: ArchiveStore, pack: BlobRef, signal?: AbortSignal): Promise<readonly PackedFile[]> {
+  const { digest, sizeBytes } = pack;
+  if (sizeBytes > MAX_PACK_BYTES)
+    throw new Fault('ARCHIVE_INVALID', `the pack of project files ${digest} is too large: ${sizeBytes} bytes`);
+  return unpackFiles(await readArchiveBlob(store, digest, sizeBytes, signal));
+}
+
+/** Reads every pack. The caller must check that the paths are safe. */
+export async function listPackedFiles(
+  store: ArchiveStore,
+  { packs, count }: PackedFiles,
+  signal: AbortSignal,
+): Promise<readonly SyntheticFile[]> {
+  const files: SyntheticFile[] = [];
+  for (const pack of packs) {
+    for (const { path, mode, bytes } of await readPack(store, pack, signal)) {
+      if (bytes.length > MAX_PROJECT_FILE_BYTES)
+        throw new Fault('ARCHIVE_INVALID', `the archived project file ${path} is too large: ${bytes.length} bytes`);
+      files.push({ path, mode, oid: computeBlobOid(bytes), blob: pack, isPacked: true });
+    }
+    if (files.length > count) break;
+  }
+  if (files.length !== count)
+    throw new Fault('ARCHIVE_INVALID', `the packs do not hold the ${count} project files that the manifest lists`);
+  return files;
+}
+
+/** Keeps the last few packs in memory while their files are being read. */
+export class PackReader {
+  readonly #store: ArchiveStore;
+  /** The contents by git ID, by the digest of their pack. The oldest pack comes first. */
+  readonly #packs = new Map<string, Promise<ReadonlyMap<string, Uint8Array>>>();
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(store: ArchiveStore) {
+    this.#store = store;
+  }
+
+  /** Returns null if the pack has no such file. */
+  async read(pack: BlobRef, oid: string): Promise<Uint8Array | null> {
+    this.#idleTimer = this.#idleTimer?.refresh() ?? setTimeout(() => this.#packs.clear(), CACHE_IDLE_MS).unref();
+    // Files with equal content all name the same pack, which may be far from the one that is being read.
+    for (const cached of [...this.#packs.values()]) {
+      const bytes = (await cached.catch(() => null))?.get(oid);
+      if (bytes) return new Uint8Array(bytes);
+    }
+    const bytes = (await (this.#packs.get(pack.digest) ?? this.#load(pack))).get(oid);
+    return bytes ? new Uint8Array(bytes) : null;
+  }
+
+  #load(pack: BlobRef): Promise<ReadonlyMap<string, Uint8Array>> {
+    const loading = readPack(this.#store, pack).then(
+      (files) => new Map(files.map(({ bytes }) => [computeBlobOid(bytes), bytes])),
+    );
+    loading.catch(() => this.#packs.delete(pack.digest));
+    const [oldest] = this.#packs.keys();
+    if (this.#packs.size >= MAX_CACHED_PACKS) this.#packs.delete(oldest!);
+    this.#packs.set(pack.digest, loading);
+    return loading;
+  }
+}

@@ -1,0 +1,55 @@
+// Writes the blobs that a backup holds in memory, and finds those of the stack's last backup.
+import type { BlobRef, Manifest } from '../../core/archive/manifest.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
+import { readArchive } from '../archive/read-archive.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+export interface BlobWriter {
+  readonly put: (bytes: Uint8Array) => Promise<BlobRef>;
+  /** Protects a stored blob as `put` does. Returns false if it is missing or damaged. */
+  readonly reuse: (blob: BlobRef) => Promise<boolean>;
+}
+
+/** `onRetained` receives each digest that the caller must release if the backup fails. */
+export function createBlobWriter(
+  store: ArchiveStore,
+  signal: AbortSignal,
+  onRetained: (digest: string) => void,
+): BlobWriter {
+  return {
+    async put(bytes) {
+      const blob = await store.putBlob(toStream(bytes), signal);
+      onRetained(blob.digest);
+      return blob;
+    },
+    async reuse({ digest, sizeBytes }) {
+      try {
+        if (!(await store.hasBlob(digest, sizeBytes))) return false;
+        onRetained(digest);
+        // Writing a blob again repairs it, so a new archive must not inherit the damage of an older one.
+        for await (const _ of store.readBlob(digest, signal));
+        return true;
+      } catch (error) {
+        if (signal.aborted || !(error instanceof Fault)) throw error;
+        return false;
+      }
+    },
+  };
+}
+
+/** Returns null if there is no such backup, or if it is unreadable or untrusted. */
+export async function readLastManifest({ archives, state }: Dependencies, stack: string): Promise<Manifest | null> {
+  const last = state.stack.lastBackups.get(stack);
+  if (!archives || !last) return null;
+  try {
+    return (await readArchive({ ...archives, store: archives.own ?? archives.store }, last.archive)).manifest;
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    return null;
+  }
+}
+
+async function* toStream(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}
