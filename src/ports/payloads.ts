@@ -80,7 +80,7 @@ export interface StagedPayload {
 
 export interface WritePayloadOptions {
   readonly signal: AbortSignal;
-  /** Receives the uncompressed bytes done so far in each of the three passes over the data. */
+  /** Receives the uncompressed bytes done so far in each pass over the data. Most writes need no `checking`. */
   readonly onProgress?: (pass: 'checking' | 'writing' | 'verifying', doneBytes: number) => void;
   /** The record to verify against. Its format defaults to `tar+zstd`. */
   readonly expected: Pick<PayloadRecord, 'plainDigest' | 'plainBytes' | 'entries' | 'root'> &
@@ -133,8 +133,8 @@ export interface Payloads extends DataMover {
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
   /**
-   * Validates the blob, creates the target, extracts into it and verifies the result. `open` is called twice and must
-   * restart the stream each time. A failure removes the target.
+   * Creates the target, validates and extracts the blob, and verifies the result. `open` may be called more than once,
+   * and must restart the stream each time. A failure removes the target.
    * Faults: PAYLOAD_EXISTS, PAYLOAD_CORRUPT, PAYLOAD_HOSTILE,
    * PAYLOAD_UNVERIFIED, PAYLOAD_STALLED, PAYLOAD_NO_SPACE, PAYLOAD_FAILED, PAYLOAD_NO_WAY, CANCELLED, ENGINE_*.
    */

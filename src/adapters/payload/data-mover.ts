@@ -6,7 +6,7 @@ import { type DataLocation, type DataMover, describeLocation, type OnCopyProgres
 import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
 import { isDenied } from './local-data-host.ts';
-import { TarMeter } from './tar-validation.ts';
+import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import type { PayloadLocation, PayloadTransport } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
 
@@ -25,15 +25,12 @@ export interface HelperCommands {
   /** Returns the reason why the commands cannot run, or null if they can. */
   findCommandObstacle(signal: AbortSignal): Promise<string | null>;
   clear(location: PayloadLocation, signal: AbortSignal): Promise<void>;
-  flush(location: PayloadLocation, signal: AbortSignal): Promise<void>;
 }
 
 const READ_ALL = { exclude: [], allowChanging: false, onNotCaptured: () => {} };
 
-type TreeMeasure = ReturnType<TarMeter['end']>;
-
-const isSameTree = (first: TreeMeasure, second: TreeMeasure): boolean =>
-  first.plainDigest === second.plainDigest || first.summary.fingerprint?.exact === second.summary.fingerprint?.exact;
+const isSameTree = (first: TarFingerprint, second: TarFingerprint): boolean =>
+  compareTars(first, second, 'exact') !== null;
 
 export function openDataMover(options: DataMoverOptions): DataMover {
   const { host, volumes, transports, folderTransports, helper } = options;
@@ -98,12 +95,10 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     location: DataLocation,
     signal: AbortSignal,
     onBytes?: (bytes: number) => void,
-  ): Promise<TreeMeasure> {
+  ): Promise<TarFingerprint> {
     const found = await locate(location, signal);
     const transport = await selectTransport(location, found, signal);
-    const meter = new TarMeter({ fingerprint: true });
-    for await (const _ of meter.through(transport.read(found, { ...READ_ALL, signal }), onBytes));
-    return meter.end();
+    return await fingerprintTar(transport.read(found, { ...READ_ALL, signal }), onBytes);
   }
 
   async function copyTree(
@@ -117,14 +112,16 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     const [source, target] = [await locate(from, signal), await locate(to, signal)];
     const reader = await selectTransport(from, source, signal);
     const writer = await selectTransport(to, target, signal);
-    const original = new TarMeter({ fingerprint: true });
+    const original = new TarFingerprinter();
     const tar = original.through(reader.read(source, { ...READ_ALL, signal }), (bytes) =>
       onProgress?.('copying', bytes, null),
     );
     await writer.write(target, tar, { signal, root: null, hasTrustedAttributes: true });
-    if (writer.kind !== 'host-path') await (await requireHelper(to, signal)).flush(target, signal);
+    // The caller may delete the original after switching to this copy, so the copy must be on disk first.
+    if (writer.kind !== 'host-path') await requireHelper(to, signal);
+    await writer.flush(target, signal);
     const expected = original.end();
-    const onVerified = (bytes: number) => onProgress?.('verifying', bytes, expected.plainBytes);
+    const onVerified = (bytes: number) => onProgress?.('verifying', bytes, expected.sizeBytes);
     if (!isSameTree(expected, await measureTree(to, signal, onVerified)))
       throw new Fault(
         'PAYLOAD_UNVERIFIED',

@@ -1,8 +1,6 @@
-// Reads and restores the data of volumes and folders through the first usable transport. A restore validates the whole
-// blob before it creates the target, then reads the target back and removes it if it differs.
+// Reads and restores the data of volumes and folders through the first usable transport.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import type { TarSummary } from '../../core/archive/tar-listing.ts';
 import { Fault } from '../../core/fault.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataMover } from '../../ports/data-mover.ts';
@@ -12,16 +10,14 @@ import type {
   PayloadSource,
   Payloads,
   PayloadTarget,
-  PayloadWritten,
   ReadPayloadOptions,
   StagedPayload,
   StagePayloadOptions,
-  WritePayloadOptions,
 } from '../../ports/payloads.ts';
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
-import { ProcessError, type Programs } from '../process/run.ts';
+import type { Programs } from '../process/run.ts';
 import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
@@ -29,10 +25,11 @@ import { gatePrograms } from './gated-programs.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
 import { openLocalDataHost } from './local-data-host.ts';
 import { NodeRootSession } from './node-root-session.ts';
+import { mapPayloadError, withFaults } from './payload-errors.ts';
 import { openRemoteDataHost } from './remote-data-host.ts';
 import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
-import { assertRestorable, createEntryValidator, decodeBlob, TarMeter } from './tar-validation.ts';
+import { assertRestorable, TarMeter } from './tar-validation.ts';
 import { openEngineApiTransport } from './transports/engine-api.ts';
 import { openHelperContainerTransport } from './transports/helper-container.ts';
 import { openHostPathTransport } from './transports/host-path.ts';
@@ -43,6 +40,7 @@ import {
   type PayloadTransport,
 } from './transports/transport.ts';
 import { openVolumes } from './volumes.ts';
+import { type TargetAccess, writePayload } from './write-payload.ts';
 import { compressZstd } from './zstd-stream.ts';
 
 export interface PayloadsOptions {
@@ -271,126 +269,6 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return { stream: stream(), done };
   }
 
-  /**
-   * Reads the whole blob before anything is created, and checks that it matches the manifest and has no unsafe entry.
-   */
-  async function checkBlob(
-    open: () => AsyncIterable<Uint8Array>,
-    { signal, expected, onProgress }: WritePayloadOptions,
-  ): Promise<TarSummary> {
-    const meter = new TarMeter({ onEntry: createEntryValidator(), fingerprint: true });
-    const checked = meter.through(decodeBlob(untilAborted(open(), signal), expected), (bytes) =>
-      onProgress?.('checking', bytes),
-    );
-    for await (const _ of checked);
-    const { summary, plainDigest, plainBytes } = meter.end();
-    const mismatch =
-      plainDigest !== expected.plainDigest
-        ? 'digest'
-        : plainBytes !== expected.plainBytes
-          ? 'size'
-          : summary.entries.digest !== expected.entries.digest || summary.entries.count !== expected.entries.count
-            ? 'list of entries'
-            : JSON.stringify(summary.root) !== JSON.stringify(normalizeRoot(expected.root))
-              ? 'root'
-              : null;
-    if (mismatch !== null) {
-      throw new Fault('PAYLOAD_CORRUPT', `the stored payload does not match the manifest: its ${mismatch} differs`, {
-        data: { rule: 'RECORD' },
-      });
-    }
-    return summary;
-  }
-
-  async function* streamValidatedTar(
-    open: () => AsyncIterable<Uint8Array>,
-    { signal, expected, onProgress }: WritePayloadOptions,
-  ): AsyncGenerator<Buffer> {
-    // Validate each chunk again before tar receives it, because the blob may have changed since the first pass.
-    const meter = new TarMeter({ onEntry: createEntryValidator() });
-    yield* meter.through(decodeBlob(untilAborted(open(), signal), expected), (bytes) => onProgress?.('writing', bytes));
-    if (meter.end().plainDigest !== expected.plainDigest) {
-      throw new Fault('PAYLOAD_CORRUPT', 'the stored payload changed while it was being restored', {
-        data: { rule: 'RECORD' },
-      });
-    }
-  }
-
-  async function summarizeTarget(
-    transport: PayloadTransport,
-    location: PayloadLocation,
-    signal: AbortSignal,
-    onBytes?: (bytes: number) => void,
-  ) {
-    const meter = new TarMeter({ fingerprint: true });
-    const options = { signal, exclude: [], allowChanging: false, onNotCaptured: () => {} };
-    for await (const _ of meter.through(transport.read(location, options), onBytes));
-    return meter.end();
-  }
-
-  async function write(
-    open: () => AsyncIterable<Uint8Array>,
-    target: PayloadTarget,
-    writeOptions: WritePayloadOptions,
-  ): Promise<PayloadWritten> {
-    const { signal, expected } = writeOptions;
-    let undo: (() => Promise<void>) | null = null;
-    try {
-      if (signal.aborted) throw toAbortFault(signal);
-      const summary = await checkBlob(open, writeOptions);
-      undo = await createTarget(target, signal);
-      const location =
-        target.kind === 'volume'
-          ? (await locateVolume(target.name, signal)).location
-          : await withFolderTimeout(locateFolder(await openHost(signal), target.path, target.within), target.path);
-      const transport = await selectTransport(location, false, signal);
-      if ((await summarizeTarget(transport, location, signal)).summary.entries.count !== 1) {
-        // This restore did not write the existing data, so it must not remove it.
-        undo = null;
-        throw new Fault(
-          'PAYLOAD_EXISTS',
-          `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
-        );
-      }
-      writeOptions.assertOwnership?.();
-      const hasTrustedAttributes = summary.holds.trustedAttributes;
-      const bytes = streamValidatedTar(open, writeOptions);
-      await transport.write(location, bytes, { signal, root: summary.root, hasTrustedAttributes });
-      const restored = await summarizeTarget(transport, location, signal, (bytes) =>
-        writeOptions.onProgress?.('verifying', bytes),
-      );
-      const fingerprint = (listing: TarSummary): string => listing.fingerprint?.[transport.fidelity] ?? '';
-      const isSameTar = restored.plainDigest === expected.plainDigest;
-      if (!isSameTar && fingerprint(restored.summary) !== fingerprint(summary)) {
-        throw new Fault(
-          'PAYLOAD_UNVERIFIED',
-          `verification failed: the data restored to ${describePayloadLocation(location)} differs from the archive`,
-          {
-            data: {
-              entries: summary.entries.count,
-              entriesFound: restored.summary.entries.count,
-              isListEqual: restored.summary.entries.digest === summary.entries.digest,
-            },
-          },
-        );
-      }
-      if (signal.aborted) throw toAbortFault(signal);
-      undo = null;
-      const notRestored = transport.fidelity === 'exact' ? [] : listEngineApiLosses(summary);
-      return { way: transport.kind, verifiedBy: isSameTar ? 'bytes' : 'content', notRestored };
-    } catch (error) {
-      const fault = mapPayloadError(error, signal);
-      writeOptions.assertOwnership?.();
-      const undoError = undo === null ? null : await undo().then(() => null, getErrorMessage);
-      if (undoError === null || !(fault instanceof Fault)) throw fault;
-      throw new Fault(fault.code, `${fault.message}; the partly restored data could not be removed: ${undoError}`, {
-        data: { ...fault.data, left: target.kind === 'volume' ? target.name : target.path },
-        cause: fault,
-      });
-    }
-  }
-
-  /** Creates the volume or folder, and returns a function that removes it. */
   async function createTarget(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>> {
     if (target.kind === 'volume') {
       await volumes.create(target, signal);
@@ -409,6 +287,11 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     return async () => (await openHost(AbortSignal.timeout(UNDO_TIMEOUT_MS))).remove(path);
   }
 
+  const targets: TargetAccess = {
+    create: createTarget,
+    locate: async (target, signal) => (await locateSource(target, signal)).location,
+    selectTransport: (location, signal) => selectTransport(location, false, signal),
+  };
   const moverOptions = {
     volumes,
     transports: transports.filter(({ kind }) => kind === 'host-path' || kind === 'helper-container'),
@@ -425,7 +308,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     read: (source, readOptions) => read(source, readOptions),
     stage,
     measure,
-    write,
+    write: (open, target, writeOptions) => writePayload(targets, open, target, writeOptions),
     findMoveMethod: (location, signal, volume) =>
       withMover(signal, (mover) => mover.findMoveMethod(location, signal, volume)),
     findContents: (location, signal) => withMover(signal, (mover) => mover.findContents(location, signal)),
@@ -451,51 +334,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   };
 }
 
-function listEngineApiLosses({ holds }: TarSummary): string[] {
-  return [
-    ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
-    ...(holds.attributes ? ['extended attributes and access control lists, which cannot be verified'] : []),
-  ];
-}
-
-const normalizeRoot = (root: PayloadRecord['root']) =>
-  root === null ? null : { uid: root.uid, gid: root.gid, mode: root.mode };
-
-async function* untilAborted(source: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  for await (const chunk of source) {
-    if (signal.aborted) throw toAbortFault(signal);
-    yield chunk;
-  }
-}
-
-/**
- * Converts system errors to Faults and returns programming errors unchanged. Cancellation takes precedence over any
- * error that it caused.
- */
-function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
-  if (signal.aborted) return toAbortFault(signal);
-  const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
-  if (error instanceof Fault && error.code === 'PAYLOAD_FAILED' && lacksPermission(error.data['complaints']))
-    return new Fault(error.code, error.message, {
-      data: { ...error.data, cure: 'run Windlass as root, or set `archives.helperImage` in windlass.yaml' },
-    });
-  if (error instanceof Fault || !isSystemError) return error;
-  const { code } = error as NodeJS.ErrnoException;
-  const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  return new Fault(isFull ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED', error.message, { cause: error });
-}
-
-const withFaults = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
-  work.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
-
 function ignoreUnlessStalled(error: unknown): null {
   if (error instanceof Fault && error.code === 'PAYLOAD_STALLED') throw error;
   return null;
 }
-
-const lacksPermission = (complaints: unknown): boolean =>
-  process.getuid?.() !== 0 &&
-  Array.isArray(complaints) &&
-  complaints.some((line) => /: (?:Permission denied|Operation not permitted)$/.test(String(line)));
-
-const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -1,21 +1,26 @@
 // Computes the content digest of one tar entry, independent of how its holes are stored.
-import { createHash } from 'node:crypto';
+
+export interface ContentHash {
+  update(data: Uint8Array | string): unknown;
+  digest(encoding: 'hex'): string;
+}
 
 /** Hashes a file's non-zero blocks and their offsets, so that sparse and non-sparse copies have the same digest. */
 export class ContentDigest {
   static readonly #size = 4096;
   static readonly #zeros = Buffer.alloc(ContentDigest.#size);
-  readonly #hash = createHash('sha256');
+  readonly #hash: ContentHash;
   readonly #extents: readonly (readonly [number, number])[];
   readonly #fileSize: number;
-  readonly #block = Buffer.alloc(ContentDigest.#size);
+  readonly #block = Buffer.allocUnsafe(ContentDigest.#size);
   #filled = 0;
   #offset = 0;
   #hashedUntil = 0;
   #extentIndex = 0;
   #extentLeft: number;
 
-  constructor(size: number, sparse: readonly (readonly [number, number])[] | null) {
+  constructor(size: number, sparse: readonly (readonly [number, number])[] | null, hash: ContentHash) {
+    this.#hash = hash;
     this.#fileSize = size;
     this.#extents = sparse ?? [[0, size]];
     this.#extentLeft = this.#extents[0]?.[1] ?? 0;

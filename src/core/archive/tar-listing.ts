@@ -1,6 +1,6 @@
 // Lists and digests the entries of an uncompressed tar stream without buffering file contents.
 import { createHash, type Hash } from 'node:crypto';
-import { ContentDigest } from './content-digest.ts';
+import { ContentDigest, type ContentHash } from './content-digest.ts';
 import {
   BLOCK_BYTES,
   checkSparse,
@@ -63,7 +63,11 @@ export interface TarListingOptions {
   /** Runs before any of the entry's content is passed on, so that it can reject the entry by throwing. */
   readonly onEntry?: (entry: TarEntry, layout: TarLayout) => void;
   readonly fingerprint?: boolean;
+  /** Hashes the content of a file for the fingerprint. The default is SHA-256. */
+  readonly createContentHash?: () => ContentHash;
 }
+
+const createSha256 = (): Hash => createHash('sha256');
 const MAX_EXTENDED_BYTES = 64 * 1024 * 1024;
 const ZERO_BLOCK = Buffer.alloc(BLOCK_BYTES);
 
@@ -279,7 +283,8 @@ export class TarListing {
     this.#longLink = null;
     this.#options.onEntry?.(entry, { contentOffset: this.#offset, storedBytes: stored, extents: sparse });
     this.#current = entry;
-    this.#content = this.#exact !== null && type === 'file' ? new ContentDigest(entry.size, sparse) : null;
+    const { fingerprint, createContentHash = createSha256 } = this.#options;
+    this.#content = fingerprint && type === 'file' ? new ContentDigest(entry.size, sparse, createContentHash()) : null;
     this.#beginBody('body', stored);
   }
 

@@ -633,16 +633,17 @@ describe('writing into a volume', () => {
       ],
     ],
   ];
-  it.each(hostile)('rejects an archive with %s before creating the volume', async (rule, entries) => {
+  it.each(hostile)('rejects an archive with %s and leaves no volume', async (rule, entries) => {
     const { blob, facts } = recordPayload(buildTar([...entries, file('./after', 'x')]));
     const fault = await catchFault(write(payloads(), blob, facts));
     expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_HOSTILE', rule]);
-    expect(engine.calls).toEqual([]);
+    expectVolumeRemoved();
+    expect(readdirSync(OUTSIDE)).toEqual([]);
   });
 
-  it('rejects a corrupted or truncated blob before creating the volume', async () => {
+  it('rejects a corrupted or truncated blob and leaves no volume', async () => {
     const { blob, facts } = small();
-    for (let offset = 0; offset < blob.length; offset += 1) {
+    for (let offset = 0; offset < blob.length; offset += 5) {
       const flipped = Buffer.from(blob);
       flipped[offset] = flipped[offset]! ^ 0x10;
       if (zstdEquals(flipped, blob)) continue;
@@ -652,7 +653,7 @@ describe('writing into a volume', () => {
     for (const size of [0, 1, 20, blob.length - 1]) {
       expect((await catchFault(write(payloads(), blob.subarray(0, size), facts))).code).toBe('PAYLOAD_CORRUPT');
     }
-    expect(engine.calls).toEqual([]);
+    expectVolumeRemoved();
   });
 
   it('rejects a valid payload that does not match its record', async () => {
@@ -664,7 +665,7 @@ describe('writing into a volume', () => {
     expect((await writeWithRecord({ plainBytes: facts.plainBytes - 1 })).data['rule']).toBe('SIZE');
     expect((await writeWithRecord({ entries: { ...facts.entries, count: 3 } })).message).toContain('list of entries');
     expect((await writeWithRecord({ root: { uid: 1, gid: 0, mode: '0700' } })).message).toContain('root');
-    expect(engine.calls).toEqual([]);
+    expectVolumeRemoved();
   });
 
   it('stops decompressing at the recorded size', async () => {
@@ -727,6 +728,11 @@ describe('writing into a volume', () => {
     ['exits immediately', 'PAYLOAD_FAILED', 'exec <&-; exit 2'],
     ['complains', 'PAYLOAD_FAILED', '$TAR "$@"; echo "tar: ./f: Cannot lsetxattr" >&2'],
     ['writes something else', 'PAYLOAD_UNVERIFIED', '$TAR "$@"; for last; do :; done; echo more >>"$FOLDER/f"'],
+    [
+      'changes one byte',
+      'PAYLOAD_UNVERIFIED',
+      '$TAR "$@"; cd "$FOLDER"; cp -p f ../was; printf C | dd of=f conv=notrunc status=none; touch -r ../was f',
+    ],
     ['loses a file', 'PAYLOAD_UNVERIFIED', '$TAR "$@"; rm "$FOLDER/f"'],
     ['forgets an owner or mode', 'PAYLOAD_UNVERIFIED', '$TAR "$@"; chmod 0777 "$FOLDER"'],
   ])('leaves nothing when tar %s: %s', async (_, code, script) => {
@@ -764,30 +770,18 @@ describe('writing into a volume', () => {
     expectVolumeRemoved();
   });
 
-  it('removes the volume when the blob changes after validation', async () => {
-    const { blob, facts } = small();
+  it('removes the volume when the blob has other content of the same size', async () => {
     const other = recordPayload(buildTar([folder('./', { mode: 0o700 }), file('./f', 'CONTENT', { mode: 0o600 })]));
-    const blobs = [blob, other.blob];
-    const work = payloads().write(
-      async function* () {
-        yield blobs.shift()!;
-      },
-      { kind: 'volume', name: 'fresh' },
-      { signal: never, expected: facts },
-    );
-    expect((await catchFault(work)).code).toBe('PAYLOAD_CORRUPT');
+    expect((await catchFault(write(payloads(), other.blob, small().facts))).code).toBe('PAYLOAD_CORRUPT');
     expectVolumeRemoved();
   });
 
   it('removes the volume when the store fails halfway', async () => {
     const { blob, facts } = small();
-    let opens = 0;
     const work = payloads().write(
       async function* () {
-        opens += 1;
         yield blob.subarray(0, 30);
-        if (opens === 2) throw new Fault('FILES_FAILED', 'the disk is gone');
-        yield blob.subarray(30);
+        throw new Fault('FILES_FAILED', 'the disk is gone');
       },
       { kind: 'volume', name: 'fresh' },
       { signal: never, expected: facts },

@@ -154,5 +154,7 @@ export function openEngineApiTransport(options: {
       if (root !== null && location.kind === 'volume')
         await chownVolumeRoot(client, location.name, root, image, signal);
     },
+    // The archive API has no such call.
+    flush: async () => {},
   };
 }

@@ -194,6 +194,13 @@ export function openHelperContainerTransport(options: {
     }
   }
 
+  async function canRunCommands(signal: AbortSignal): Promise<boolean> {
+    hasCommands ||=
+      (await runCommand(null, ['find', '/', '-maxdepth', '0'], signal)) === null &&
+      (await runCommand(null, ['sync', '-f', '/proc'], signal)) === null;
+    return hasCommands;
+  }
+
   function throwIfFailed(action: string, location: PayloadLocation, failure: string | null): void {
     if (failure !== null)
       throw new Fault('PAYLOAD_FAILED', `cannot ${action} ${describePayloadLocation(location)}: ${failure}`);
@@ -207,10 +214,7 @@ export function openHelperContainerTransport(options: {
     async findCommandObstacle(signal) {
       const obstacle = await findImageObstacle(signal);
       if (obstacle !== null) return obstacle;
-      hasCommands ||=
-        (await runCommand(null, ['find', '/', '-maxdepth', '0'], signal)) === null &&
-        (await runCommand(null, ['sync', '-f', '/proc'], signal)) === null;
-      return hasCommands ? null : `the helper image ${image} cannot run \`find\` and \`sync -f\``;
+      return (await canRunCommands(signal)) ? null : `the helper image ${image} cannot run \`find\` and \`sync -f\``;
     },
     async clear(location, signal) {
       // The `find` of BusyBox may lack `-delete`.
@@ -230,6 +234,8 @@ export function openHelperContainerTransport(options: {
       throwIfFailed('clear', location, await runCommand(location, command, signal));
     },
     async flush(location, signal) {
+      // An image with nothing but tar can stage data, but is never used for a switch.
+      if (!(await canRunCommands(signal))) return;
       throwIfFailed('sync', location, await runCommand(location, ['sync', '-f', MOUNT_POINT], signal));
     },
     async *read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall }) {

@@ -101,7 +101,9 @@ export function openHostPathTransport(options: {
       await access(folder);
       const child = await programs.spawnStream(tarCommand(buildTarExtractArguments(folder), signal));
       await writeTar(child, tar, { signal, displayName: describePayloadLocation(location), folder, stallMs });
-      // The caller may delete the original after switching to this copy, so the copy must be on disk first.
+    },
+    async flush(location, signal) {
+      const folder = getPayloadHostPath(location);
       const synced = await programs.run({
         program: 'sync',
         args: ['--file-system', folder],

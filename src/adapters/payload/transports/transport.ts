@@ -44,6 +44,8 @@ export interface PayloadTransport {
   /** Throws if the read is incomplete. It stops its process or container if the consumer stops early. */
   read(location: PayloadLocation, options: TransportReadOptions): AsyncIterable<Buffer>;
   write(location: PayloadLocation, tar: AsyncIterable<Uint8Array>, options: TransportWriteOptions): Promise<void>;
+  /** Waits until what was written is on disk, if the transport has a way to ask for that. */
+  flush(location: PayloadLocation, signal: AbortSignal): Promise<void>;
 }
 
 export const describePayloadLocation = (location: PayloadLocation): string =>

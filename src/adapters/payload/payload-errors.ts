@@ -1,0 +1,29 @@
+// Converts the errors of payload transfers to Faults.
+import { Fault } from '../../core/fault.ts';
+import { toAbortFault } from '../docker/api/client.ts';
+import { ProcessError } from '../process/run.ts';
+
+/**
+ * Converts system errors to Faults and returns programming errors unchanged. Cancellation takes precedence over any
+ * error that it caused.
+ */
+export function mapPayloadError(error: unknown, signal: AbortSignal): unknown {
+  if (signal.aborted) return toAbortFault(signal);
+  const isSystemError = error instanceof ProcessError || (error instanceof Error && 'code' in error);
+  if (error instanceof Fault && error.code === 'PAYLOAD_FAILED' && lacksPermission(error.data['complaints']))
+    return new Fault(error.code, error.message, {
+      data: { ...error.data, cure: 'run Windlass as root, or set `archives.helperImage` in windlass.yaml' },
+    });
+  if (error instanceof Fault || !isSystemError) return error;
+  const { code } = error as NodeJS.ErrnoException;
+  const isFull = code === 'ENOSPC' || code === 'EDQUOT';
+  return new Fault(isFull ? 'PAYLOAD_NO_SPACE' : 'PAYLOAD_FAILED', error.message, { cause: error });
+}
+
+export const withFaults = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
+  work.catch((error: unknown) => Promise.reject(mapPayloadError(error, signal)));
+
+const lacksPermission = (complaints: unknown): boolean =>
+  process.getuid?.() !== 0 &&
+  Array.isArray(complaints) &&
+  complaints.some((line) => /: (?:Permission denied|Operation not permitted)$/.test(String(line)));

@@ -1,0 +1,74 @@
+// Compares the tar that was written somewhere with the tar that is read back from there.
+import { createCipheriv, generateKeySync } from 'node:crypto';
+import type { ContentHash } from '../../core/archive/content-digest.ts';
+import { TarListing, type TarListingOptions, type TarSummary } from '../../core/archive/tar-listing.ts';
+import type { PayloadTransport } from './transports/transport.ts';
+
+const KEY = generateKeySync('aes', { length: 128 });
+const NONCE = Buffer.alloc(12);
+
+/**
+ * GMAC, which is about ten times as fast as SHA-256. Nobody can construct two inputs with the same result, as long as
+ * the key and the results stay secret. So they must never be stored, logged or put into an error.
+ */
+function createChecksum(): ContentHash {
+  const gmac = createCipheriv('aes-128-gcm', KEY, NONCE);
+  return {
+    update: (data) => gmac.setAAD(typeof data === 'string' ? Buffer.from(data) : data),
+    digest() {
+      gmac.final();
+      return gmac.getAuthTag().toString('hex');
+    },
+  };
+}
+
+/** It can be compared only within this process. */
+export interface TarFingerprint {
+  readonly summary: TarSummary;
+  readonly checksum: string;
+  readonly sizeBytes: number;
+}
+
+export class TarFingerprinter {
+  readonly #listing: TarListing;
+  readonly #checksum = createChecksum();
+  #sizeBytes = 0;
+
+  constructor(options: Pick<TarListingOptions, 'onEntry'> = {}) {
+    this.#listing = new TarListing({ ...options, fingerprint: true, createContentHash: createChecksum });
+  }
+
+  /** Yields each chunk only after the listing has accepted it. */
+  async *through(tar: AsyncIterable<Buffer>, onBytes?: (doneBytes: number) => void): AsyncGenerator<Buffer> {
+    for await (const chunk of tar) {
+      this.#listing.write(chunk);
+      this.#checksum.update(chunk);
+      this.#sizeBytes += chunk.length;
+      onBytes?.(this.#sizeBytes);
+      yield chunk;
+    }
+  }
+
+  end(): TarFingerprint {
+    return { summary: this.#listing.end(), checksum: this.#checksum.digest('hex'), sizeBytes: this.#sizeBytes };
+  }
+}
+
+export async function fingerprintTar(
+  tar: AsyncIterable<Buffer>,
+  onBytes?: (doneBytes: number) => void,
+): Promise<TarFingerprint> {
+  const fingerprinter = new TarFingerprinter();
+  for await (const _ of fingerprinter.through(tar, onBytes));
+  return fingerprinter.end();
+}
+
+/** Returns `bytes` for the same tar, `content` for another tar of the same files and metadata, and otherwise null. */
+export function compareTars(
+  first: TarFingerprint,
+  second: TarFingerprint,
+  fidelity: PayloadTransport['fidelity'],
+): 'bytes' | 'content' | null {
+  if (first.checksum === second.checksum) return 'bytes';
+  return first.summary.fingerprint![fidelity] === second.summary.fingerprint![fidelity] ? 'content' : null;
+}

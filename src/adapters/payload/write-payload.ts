@@ -1,0 +1,199 @@
+// Extracts a blob into a new volume or folder. Each entry is validated before tar receives it. The target is removed
+// unless the blob matches its manifest and the target reads back the same.
+import { createHash } from 'node:crypto';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
+import type { TarEntry, TarSummary } from '../../core/archive/tar-listing.ts';
+import { Fault } from '../../core/fault.ts';
+import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
+import { toAbortFault } from '../docker/api/client.ts';
+import { mapPayloadError } from './payload-errors.ts';
+import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
+import { createEntryValidator, decodeBlob } from './tar-validation.ts';
+import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './transports/transport.ts';
+
+export interface TargetAccess {
+  /** Creates the volume or folder, and returns a function that removes it. */
+  create(target: PayloadTarget, signal: AbortSignal): Promise<() => Promise<void>>;
+  locate(target: PayloadTarget, signal: AbortSignal): Promise<PayloadLocation>;
+  selectTransport(location: PayloadLocation, signal: AbortSignal): Promise<PayloadTransport>;
+}
+
+type OpenBlob = () => AsyncIterable<Uint8Array>;
+
+const READ_ALL = { exclude: [], allowChanging: false, onNotCaptured: () => {} };
+
+/** Ends an attempt whose helper container lacks the capability that the payload turns out to need. */
+class TrustedAttributeFound extends Error {}
+
+export async function writePayload(
+  access: TargetAccess,
+  open: OpenBlob,
+  target: PayloadTarget,
+  options: WritePayloadOptions,
+): Promise<PayloadWritten> {
+  try {
+    return await attemptWrite(access, open, target, options, false);
+  } catch (error) {
+    if (!(error instanceof TrustedAttributeFound)) throw error;
+    // Only a blob that has been verified as a whole gets a container with that capability.
+    return await attemptWrite(access, open, target, options, true);
+  }
+}
+
+async function attemptWrite(
+  access: TargetAccess,
+  open: OpenBlob,
+  target: PayloadTarget,
+  options: WritePayloadOptions,
+  mustCheckFirst: boolean,
+): Promise<PayloadWritten> {
+  const { signal } = options;
+  let undo: (() => Promise<void>) | null = null;
+  try {
+    if (signal.aborted) throw toAbortFault(signal);
+    undo = await access.create(target, signal);
+    const location = await access.locate(target, signal);
+    const transport = await access.selectTransport(location, signal);
+    if ((await fingerprintTar(transport.read(location, { ...READ_ALL, signal }))).summary.entries.count !== 1) {
+      // This restore did not write the existing data, so it must not remove it.
+      undo = null;
+      throw new Fault(
+        'PAYLOAD_EXISTS',
+        `cannot restore into ${describePayloadLocation(location)}: it is not empty, and was left unchanged`,
+      );
+    }
+    const checked =
+      mustCheckFirst || !isDisposable(location, transport) ? await readBlob(open, options, 'checking') : null;
+    options.assertOwnership?.();
+    const hasTrustedAttributes = checked?.summary.holds.trustedAttributes ?? false;
+    const extract = (tar: AsyncIterable<Buffer>) =>
+      transport.write(location, tar, { signal, root: options.expected.root, hasTrustedAttributes });
+    const onEntry = checked === null && transport.kind === 'helper-container' ? rejectTrustedAttributes : undefined;
+    const written = await readBlob(open, options, 'writing', extract, onEntry);
+    const verifiedBy = await flushAndVerify(transport, location, written, options);
+    if (signal.aborted) throw toAbortFault(signal);
+    const notRestored = transport.fidelity === 'exact' ? [] : listEngineApiLosses(written.summary);
+    return { way: transport.kind, verifiedBy, notRestored };
+  } catch (error) {
+    const fault = mapPayloadError(error, signal);
+    options.assertOwnership?.();
+    const undoError = undo === null ? null : await undo().then(() => null, getErrorMessage);
+    if (undoError === null || !(fault instanceof Fault)) throw fault;
+    throw new Fault(fault.code, `${fault.message}; the partly restored data could not be removed: ${undoError}`, {
+      data: { ...fault.data, left: target.kind === 'volume' ? target.name : target.path },
+      cause: fault,
+    });
+  }
+}
+
+/**
+ * Whether removing the target is sure to remove what was written to it. The data of a device or of another driver
+ * outlives its volume, and a helper container can fill a folder with files that this process may not delete.
+ */
+const isDisposable = (location: PayloadLocation, transport: PayloadTransport): boolean =>
+  location.kind === 'volume' ? location.isAtMountpoint : transport.kind === 'host-path';
+
+function rejectTrustedAttributes({ attributes }: TarEntry): void {
+  if (attributes.some(([name]) => name.startsWith('xattr.trusted.'))) throw new TrustedAttributeFound();
+}
+
+/** Passes the validated tar to `consume`. Throws unless the whole blob matches the manifest. */
+async function readBlob(
+  open: OpenBlob,
+  { signal, expected, onProgress }: WritePayloadOptions,
+  pass: 'checking' | 'writing',
+  consume: (tar: AsyncIterable<Buffer>) => Promise<void> = async () => {},
+  onEntry?: (entry: TarEntry) => void,
+): Promise<TarFingerprint> {
+  const validate = createEntryValidator();
+  const fingerprinter = new TarFingerprinter({
+    onEntry(entry) {
+      validate(entry);
+      onEntry?.(entry);
+    },
+  });
+  const hash = createHash('sha256');
+  async function* decode(): AsyncGenerator<Buffer> {
+    for await (const chunk of decodeBlob(open(), expected)) {
+      if (signal.aborted) throw toAbortFault(signal);
+      hash.update(chunk);
+      yield chunk;
+    }
+  }
+  let fingerprint: TarFingerprint | undefined;
+  // A mismatch is thrown from the stream, so that it takes precedence over what tar reports about the same data.
+  async function* check(): AsyncGenerator<Buffer> {
+    yield* fingerprinter.through(decode(), (bytes) => onProgress?.(pass, bytes));
+    const found = fingerprinter.end();
+    assertMatchesRecord(found, hash.digest('hex'), expected);
+    fingerprint = found;
+  }
+  const tar = check();
+  try {
+    // tar may exit at the end marker. The consumer therefore cannot close the stream, whose rest is checked too.
+    await consume({ [Symbol.asyncIterator]: () => ({ next: () => tar.next() }) });
+    for await (const _ of tar);
+  } finally {
+    await tar.return(undefined);
+  }
+  if (fingerprint === undefined) throw new Error('the transport ignored an error of the tar stream');
+  return fingerprint;
+}
+
+function assertMatchesRecord(
+  { summary, sizeBytes }: TarFingerprint,
+  digest: string,
+  expected: WritePayloadOptions['expected'],
+): void {
+  const mismatch =
+    digest !== expected.plainDigest
+      ? 'digest'
+      : sizeBytes !== expected.plainBytes
+        ? 'size'
+        : summary.entries.digest !== expected.entries.digest || summary.entries.count !== expected.entries.count
+          ? 'list of entries'
+          : JSON.stringify(summary.root) !== JSON.stringify(normalizeRoot(expected.root))
+            ? 'root'
+            : null;
+  if (mismatch === null) return;
+  throw new Fault('PAYLOAD_CORRUPT', `the stored payload does not match the manifest: its ${mismatch} differs`, {
+    data: { rule: 'RECORD' },
+  });
+}
+
+/** Reads the target back while the disk is busy with the flush. */
+async function flushAndVerify(
+  transport: PayloadTransport,
+  location: PayloadLocation,
+  written: TarFingerprint,
+  { signal, onProgress }: WritePayloadOptions,
+): Promise<PayloadWritten['verifiedBy']> {
+  const flushing = transport.flush(location, signal);
+  const reading = fingerprintTar(transport.read(location, { ...READ_ALL, signal }), (bytes) =>
+    onProgress?.('verifying', bytes),
+  );
+  // Neither may still be running when a failure removes the target.
+  await Promise.allSettled([flushing, reading]);
+  await flushing;
+  const restored = await reading;
+  const verifiedBy = compareTars(written, restored, transport.fidelity);
+  if (verifiedBy !== null) return verifiedBy;
+  const [entries, found] = [written.summary.entries, restored.summary.entries];
+  throw new Fault(
+    'PAYLOAD_UNVERIFIED',
+    `verification failed: the data restored to ${describePayloadLocation(location)} differs from the archive`,
+    { data: { entries: entries.count, entriesFound: found.count, isListEqual: found.digest === entries.digest } },
+  );
+}
+
+function listEngineApiLosses({ holds }: TarSummary): string[] {
+  return [
+    ...(holds.setuid ? ['setuid and setgid bits of files'] : []),
+    ...(holds.attributes ? ['extended attributes and access control lists, which cannot be verified'] : []),
+  ];
+}
+
+const normalizeRoot = (root: PayloadRecord['root']) =>
+  root === null ? null : { uid: root.uid, gid: root.gid, mode: root.mode };
+
+const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));
