@@ -14,3 +14,4 @@ test('runs on Compose 5', async () => {
 
 await import('../contract/container-engine.test.ts');
 await import('../contract/resolve.test.ts');
+await import('../contract/insert-labels.test.ts');

@@ -16,7 +16,8 @@ import { fingerprintSecrets, hideSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
 const RESOLVE_VERSION = 9;
-const MAX_MODELS = 16;
+/** About this many bytes of models stay in memory, so that a deploy need not resolve again what its plan has resolved. */
+const MAX_MODEL_BYTES = 4 * 1024 * 1024;
 
 export interface ResolveResult extends ResolveMetadata {
   readonly desired: Desired;
@@ -30,7 +31,8 @@ export const usesVaultSecrets = ({ state }: Pick<Dependencies, 'state'>, stack: 
 export class ResolveCache {
   readonly #deps: Dependencies;
   readonly #results = new Map<string, ResolveResult>();
-  readonly #models = new Map<string, { result: ResolveResult; model: Model }>();
+  readonly #models = new Map<string, { result: ResolveResult; model: Model; size: number }>();
+  #modelBytes = 0;
   #salt: string | null = null;
 
   constructor(deps: Dependencies) {
@@ -97,16 +99,30 @@ export class ResolveCache {
 
   put(result: ResolveResult, model: Model): void {
     const { desired, unminted, ...metadata } = result;
-    this.#models.delete(desired.stack);
-    this.#models.set(desired.stack, { result, model });
-    const [oldest] = this.#models.keys();
-    if (this.#models.size > MAX_MODELS && oldest !== undefined) this.#models.delete(oldest);
+    this.#putModel(result, model);
     if (result.diagnostics.some(({ severity }) => severity === 'error')) return;
     this.#results.set(desired.stack, result);
     if (unminted.length > 0 || !isOnOwnNode(this.#deps, desired.stack)) return;
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
     this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);
+  }
+
+  /** Evicts the oldest models, but never the new one. */
+  #putModel(result: ResolveResult, model: Model): void {
+    this.#deleteModel(result.desired.stack);
+    const size = measureModel(model);
+    for (const stack of this.#models.keys()) {
+      if (this.#modelBytes + size <= MAX_MODEL_BYTES) break;
+      this.#deleteModel(stack);
+    }
+    this.#models.set(result.desired.stack, { result, model, size });
+    this.#modelBytes += size;
+  }
+
+  #deleteModel(stack: string): void {
+    this.#modelBytes -= this.#models.get(stack)?.size ?? 0;
+    this.#models.delete(stack);
   }
 
   async #isCurrent(result: ResolveResult, request: ResolveRequest): Promise<boolean> {
@@ -119,6 +135,9 @@ export class ResolveCache {
     return result.secrets.every(({ ref }) => marks[ref] === result.marks[ref]);
   }
 }
+
+const measureModel = ({ text, swarm }: Model): number =>
+  [text, ...(swarm?.contents.values() ?? [])].reduce((sum, { length }) => sum + length, 0);
 
 /** Direct and indirect providers: their declarations are part of what a stack renders to. */
 function listProviders({ stack, snapshot }: ResolveRequest): readonly string[] {

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
 import { replaceConstraints } from '../../core/render/constraints.ts';
+import { insertLabels } from '../../core/render/insert-labels.ts';
 import { buildLabelOverride } from '../../core/render/label-override.ts';
 import { checkMountTargets } from '../../core/render/mounts/mount-targets.ts';
 import { withPrivateData } from '../../core/render/private-data.ts';
@@ -95,7 +96,10 @@ async function runCompose(
   checkRuntimeKeys(resolution, unlabeled);
   await checkUsedPaths(resolution, unlabeled);
   const labels = buildLabelOverride({ ...context, ...resolution.contextFields }, unlabeled);
-  if (labels !== null) output = await deps.engine.resolve({ ...input, overrides: [...input.overrides, labels] });
+  if (labels !== null)
+    output =
+      insertLabels(output, labels) ??
+      (await deps.engine.resolve({ ...input, overrides: [...input.overrides, labels] }));
 
   const labeled = replaceScratch(output, scratch, treeDir);
   return rewriteModel(resolution, variant.generation ? withGeneration(labeled, variant.generation, treeDir) : labeled);
