@@ -7,6 +7,7 @@ import type { Observer } from '../engine/observer.ts';
 import { isQuiescedByBackup } from '../operations/backup/quiesce.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
+import { WorkerSlots } from '../operations/deploy/worker-slots.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
 import {
@@ -32,7 +33,6 @@ import type { Recovery } from './recovery.ts';
 import { RestoredHealer } from './restored-healer.ts';
 import type { Resync } from './resync.ts';
 import { type NodeScope, RETRY_MS } from './scope.ts';
-import { WorkerSlots } from './worker-slots.ts';
 
 export interface StackReconcilerParts {
   readonly monitor: NodeMonitor;

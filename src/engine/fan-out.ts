@@ -20,6 +20,31 @@ export class CancelledError extends Error {
   }
 }
 
+/**
+ * Calls `work` at most once for each target ID, and resolves when those calls have ended. It must start no target once
+ * `halted` returns true. Targets that run at the same time need different slots, which count from 0.
+ */
+export type Schedule = (
+  targetIds: readonly string[],
+  halted: () => boolean,
+  work: (targetId: string, slot: number) => Promise<void>,
+) => Promise<void>;
+
+/** Works like `fanOut`, with a schedule in place of the pool. */
+export async function fanOutBy<T extends { readonly id: string }, R>(
+  items: readonly T[],
+  schedule: Schedule,
+  halted: () => boolean,
+  work: (item: T, slot: number) => Promise<R>,
+): Promise<R[]> {
+  const byId = new Map(items.map((item) => [item.id, item]));
+  const results = new Map<string, R>();
+  await schedule([...byId.keys()], halted, async (id, slot) => {
+    results.set(id, await work(byId.get(id) as T, slot));
+  });
+  return items.filter(({ id }) => results.has(id)).map(({ id }) => results.get(id) as R);
+}
+
 export async function fanOut<T, R>(
   items: readonly T[],
   concurrency: number,

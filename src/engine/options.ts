@@ -1,6 +1,7 @@
 // Defines the options of a probe and a run, and parses `run_options` from a document.
 import type { PlanCache } from './cache.ts';
 import type { Clock } from './clock.ts';
+import type { Schedule } from './fan-out.ts';
 import type { Journal } from './journal.ts';
 import type { Observer } from './observer.ts';
 
@@ -28,6 +29,8 @@ export interface ExecuteOptions extends ProbeOptions {
   readonly journal?: Journal;
   /** The plan's ID in the journal. It defaults to the operation name. */
   readonly planId?: string;
+  /** Decides when the targets of each phase start, in place of the phase's `concurrency`. */
+  readonly schedule?: Schedule;
 }
 
 export class RunOptionsError extends Error {

@@ -1,7 +1,7 @@
 // Runs phases in order and their targets concurrently, evaluates barriers, and stops at the first failed phase.
 import { type Run, runCell } from './cell.ts';
 import { contextFor, sharedFrom } from './context.ts';
-import { CancelledError, fanOut } from './fan-out.ts';
+import { CancelledError, fanOut, fanOutBy, type Schedule } from './fan-out.ts';
 import { multiplex } from './observer.ts';
 import { type ExecuteOptions, skippedPhases } from './options.ts';
 import type { ExecutablePhase } from './phase.ts';
@@ -51,7 +51,7 @@ export async function runPhases<P>(
       if (skipped.has(phase.name)) continue;
       if (run.halted()) break;
       run.observer.onPhaseStart(index, phases.length, phase.name);
-      error = await runPhase(run, phase, cells);
+      error = await runPhase(run, phase, cells, options.schedule);
       run.observer.onPhaseEnd(index, phases.length, phase.name, error);
       if (error) break;
     }
@@ -75,13 +75,21 @@ const outlinePhase = <P>(phase: ExecutablePhase<P>) => ({
   concurrency: phase.concurrency,
 });
 
-async function runPhase<P>(run: Run, phase: ExecutablePhase<P>, cells: CellResult[]): Promise<Error | undefined> {
+async function runPhase<P>(
+  run: Run,
+  phase: ExecutablePhase<P>,
+  cells: CellResult[],
+  schedule: Schedule | undefined,
+): Promise<Error | undefined> {
   let firstError: Error | undefined;
-  const rows = await fanOut(phase.targets, phase.concurrency, run.halted, async (target, slot) => {
+  const work = async (target: Target<P>, slot: number) => {
     const row = await runTarget(run, phase, target, slot);
     firstError ??= row.at(-1)?.error;
     return row;
-  });
+  };
+  const rows = await (schedule
+    ? fanOutBy(phase.targets, schedule, run.halted, work)
+    : fanOut(phase.targets, phase.concurrency, run.halted, work));
   const results = rows.flat();
   cells.push(...results);
   if (firstError || run.halted() || !phase.barrier) return firstError;

@@ -91,6 +91,8 @@ export function liveObserver({
       draw();
     },
     onTargetStart(_phase, targetId, slot) {
+      // A schedule may run more targets at once than the phase's concurrency.
+      if (phase && slot >= phase.slots) phase = { ...phase, slots: slot + 1 };
       rows.set(slot, { targetId: oneLine(targetId), step: '', note: '', since: clock.now(), changed: false });
     },
     onStepStart(_phase, _targetId, step, slot) {

@@ -7,6 +7,7 @@ import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { DeployScheduler } from './scheduler.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
 export interface DeployTarget {
@@ -24,9 +25,11 @@ export interface DeployRun {
   readonly ctx: OperationContext;
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly stacks: Map<string, EvaluatedStack>;
+  /** Shares the workers among the stacks of this deploy. */
+  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquireWorker' | 'releaseWorker'>;
   /**
-   * A stack holds a slot while it changes the engine but not while it settles, so that waiting never blocks another
-   * stack.
+   * The slots that the controller's deploys of single stacks share. A stack holds one while it changes the engine but
+   * not while it settles, so that waiting never blocks another stack.
    */
   readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
   /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */

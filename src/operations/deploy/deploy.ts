@@ -24,6 +24,7 @@ import { withLeases } from '../with-leases.ts';
 import { planDeploy } from './deploy-plan.ts';
 import { createSupersededFault, type DeployRun } from './deploy-run.ts';
 import { revertProjectFiles } from './revert-files.ts';
+import { DeployScheduler } from './scheduler.ts';
 import { buildAppliedRecord } from './steps/record.ts';
 import { deploySteps } from './steps/registry.ts';
 
@@ -87,6 +88,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     deps,
     ctx,
     stacks: new Map(stacks.map((evaluated) => [evaluated.name, evaluated])),
+    scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
     ...(options.superseded ? { superseded: options.superseded } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
@@ -156,6 +158,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   try {
     await execWithConfirm(Plan.fromData(plan.data, { steps: deploySteps(run) }), {
       planId: id,
+      schedule: run.scheduler.schedule,
       dryRun: options.dryRun ?? false,
       ...(options.signal ? { signal: options.signal } : {}),
       ...(options.stop ? { stop: options.stop } : {}),

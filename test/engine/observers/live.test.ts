@@ -70,6 +70,19 @@ describe('live rows', () => {
     expect(clock.waiting).toBe(0);
   });
 
+  test('grow when a schedule runs more targets than the concurrency', async () => {
+    const { clock, screen, observer, work, plan } = setUp(['a', 'b'], 1);
+    const running = plan.execute({
+      clock,
+      progress: observer,
+      schedule: async (ids, _halted, start) => void (await Promise.all(ids.toReversed().map(start))),
+    });
+    await clock.advance(1_500);
+    expect(screen.shown).toEqual(['[1/1] only  0/2', '  b  up  1.5 s', '  a  up  1.5 s']);
+    for (const { resolve } of work.values()) resolve();
+    expect((await running).cells.map(({ targetId }) => targetId)).toEqual(['a', 'b']);
+  });
+
   test('hide the cursor during the run and restore it at the end', async () => {
     const { clock, screen, observer, work, plan } = setUp(['a'], 1);
     const listeners = process.listenerCount('exit');

@@ -38,6 +38,8 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
+      // The stack has returned its worker if it had to settle.
+      await run.scheduler.acquireWorker(name, ctx.signal);
       const { evaluated, phases } = await loadDuePhases(ctx, name);
       for (const phase of phases) {
         ctx.signal.throwIfAborted();

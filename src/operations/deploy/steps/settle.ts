@@ -29,6 +29,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       return { satisfied: hasSettled || (inSync && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {
+      run.scheduler.releaseWorker(payload.stack);
       const superseded = run.superseded?.get(payload.stack);
       const signal = superseded ? AbortSignal.any([ctx.signal, superseded]) : ctx.signal;
       const planned = await getEvaluation(run, { cache: ctx.cache, fresh: false }, payload.stack);

@@ -1,0 +1,76 @@
+// Decides when each stack of a layer starts. A stack holds one of its node's workers from its first step until it
+// settles, so its files and pre hooks are never applied long before its containers are replaced.
+
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { Schedule } from '../../engine/fan-out.ts';
+import { WorkerSlots } from './worker-slots.ts';
+
+/** The most stacks of a node that are deployed at once, including those that settle. */
+const MAX_IN_FLIGHT = 64;
+/** Compose runs on this host for every node, so the total is limited to the workers of this many nodes. */
+const MAX_BUSY_NODES = 8;
+
+/** The engine's `halted` ends the admission, and running stacks always return their workers. */
+const NEVER = new AbortController().signal;
+
+export class DeployScheduler {
+  readonly #concurrency: number;
+  readonly #total: WorkerSlots;
+  readonly #nodes = new Map<string, WorkerSlots>();
+  readonly #releases = new Map<string, () => void>();
+
+  constructor(concurrency: number) {
+    this.#concurrency = concurrency;
+    this.#total = new WorkerSlots(concurrency * MAX_BUSY_NODES);
+  }
+
+  /** Starts the stacks of each node in the layer's order. */
+  readonly schedule: Schedule = async (targets, halted, work) => {
+    const usedSlots = new Set<number>();
+    const running: Promise<void>[] = [];
+    const admit = async (stacks: readonly string[]): Promise<void> => {
+      const inFlight = new WorkerSlots(Math.max(MAX_IN_FLIGHT, this.#concurrency));
+      for (const stack of stacks) {
+        const leave = await inFlight.acquire(NEVER);
+        await this.acquireWorker(stack, NEVER);
+        if (halted()) return this.releaseWorker(stack);
+        let slot = 0;
+        while (usedSlots.has(slot)) slot++;
+        usedSlots.add(slot);
+        const done = work(stack, slot).finally(() => {
+          usedSlots.delete(slot);
+          this.releaseWorker(stack);
+          leave();
+        });
+        // The error is thrown below, once the other stacks have ended.
+        done.catch(() => {});
+        running.push(done);
+      }
+    };
+    await Promise.all([...Map.groupBy(targets, getNodeName).values()].map(admit));
+    await Promise.allSettled(running);
+    await Promise.all(running);
+  };
+
+  /** Does nothing if the stack holds a worker. */
+  async acquireWorker(stack: string, signal: AbortSignal): Promise<void> {
+    if (this.#releases.has(stack)) return;
+    const node = getNodeName(stack);
+    const workers = this.#nodes.get(node) ?? new WorkerSlots(this.#concurrency);
+    this.#nodes.set(node, workers);
+    const releaseOnNode = await workers.acquire(signal);
+    const releaseInTotal = await this.#total.acquire(signal).catch((error: unknown) => {
+      releaseOnNode();
+      throw error;
+    });
+    this.#releases.set(stack, () => {
+      releaseInTotal();
+      releaseOnNode();
+    });
+  }
+
+  releaseWorker(stack: string): void {
+    this.#releases.get(stack)?.();
+    this.#releases.delete(stack);
+  }
+}
