@@ -1,7 +1,5 @@
-// Measures the time and memory of a backup, an unchanged backup and a restore, against `docker run … tar | zstd`.
-// The volume has 1 GiB unless WINDLASS_BENCH_BACKUP_MIB is set. The service writes nothing, so both read the same
-// bytes. A second benchmark measures the downtime of a service that does write.
-import { spawnSync } from 'node:child_process';
+// Measures the time and memory of a backup and an unchanged backup, against `docker run … tar | zstd`. The service
+// writes nothing, so both read the same bytes. A second benchmark measures the downtime of a service that does write.
 import { randomBytes } from 'node:crypto';
 import { closeSync, constants, mkdirSync, openSync, writeFileSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,46 +8,15 @@ import { backup } from '../src/operations/backup/backup.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
-import { planRestore } from '../src/operations/restore/plan/plan-restore.ts';
-import { restore } from '../src/operations/restore/restore.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
+import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, MIB, readSizeMib, timeShell } from './volume-data.ts';
 
 const RUNS = 3;
 const PEER = 'docker run --log-driver none … tar | zstd -3';
-const PEER_RESTORE = 'zstd -d | docker run -i … tar -x';
-/** With a log driver the engine would also log the whole stream, which is five times slower. */
-const DOCKER_RUN = 'docker run --rm --log-driver none --network none';
-const MIB = 1024 * 1024;
-const IMAGE = 'windlass-test/busybox:1';
-
-function readSizeMib(): number {
-  const mib = Number(process.env['WINDLASS_BENCH_BACKUP_MIB'] ?? 1024);
-  if (!Number.isInteger(mib) || mib < 8 || mib > 65_536)
-    throw new Error('WINDLASS_BENCH_BACKUP_MIB must be an integer from 8 to 65536');
-  return mib;
-}
-
-/** Returns a script that writes 4 MiB files: half of them random, half highly compressible. */
-const buildFillScript = (files: number): string =>
-  `i=0; while [ $i -lt ${files / 2} ]; do
-     dd if=/dev/urandom of=/data/random-$i bs=1M count=4 2>/dev/null
-     yes "line $i of a file that repeats itself" | head -c 4194304 >/data/text-$i
-     i=$((i + 1)); done`;
 
 async function deployService(fleet: BenchFleet, name: string): Promise<OperationContext> {
-  const commit = fleet.commit({
-    [`stacks/${name}/compose.yaml`]: `services:
-  web:
-    image: ${IMAGE}
-    command: sleep 2147483647
-    init: true
-    network_mode: none
-    stop_grace_period: 0s
-    volumes: ["data:/data"]
-volumes: { data: {} }
-`,
-  });
+  const commit = fleet.commit({ [`stacks/${name}/compose.yaml`]: COMPOSE_FILE });
   const deps = await fleet.open(0);
   const ctx = new OperationContext(deps);
   await deps.source.fetch();
@@ -61,13 +28,6 @@ volumes: { data: {} }
   if (failures.size > 0) throw [...failures.values()][0];
   return ctx;
 }
-
-const timeShell = (line: string): number => {
-  const startedAt = performance.now();
-  const { status, stderr } = spawnSync('bash', ['-o', 'pipefail', '-c', line], { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`the peer failed: ${stderr}`);
-  return performance.now() - startedAt;
-};
 
 export async function benchBackup(): Promise<readonly Row[]> {
   const mib = readSizeMib();
@@ -84,26 +44,9 @@ export async function benchBackup(): Promise<readonly Row[]> {
       timeShell(
         `${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
       );
-    const timePeerRestore = (run: number): number => {
-      const target = `${name}_peer${run}`;
-      const elapsedMs = timeShell(
-        `zstd -dcq ${packed} | ${DOCKER_RUN} -i -v ${target}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
-      );
-      docker('volume', 'rm', target);
-      return elapsedMs;
-    };
     const signal = new AbortController().signal;
     let peakRss = 0;
     let transports = '';
-    let newest = '';
-    const timeRestore = async (): Promise<number> => {
-      const startedAt = performance.now();
-      const result = await planRestore(ctx, { stack: name, archive: newest, safety: 'none' }, signal);
-      if (result.kind === 'wait') throw new Error(result.why);
-      const rejectBackup = (): Promise<string> => Promise.reject(new Error('unexpected safety backup'));
-      await restore(ctx, result.plan, { signal, backup: rejectBackup });
-      return performance.now() - startedAt;
-    };
     const timeBackup = async (): Promise<number> => {
       const watch = new AbortController();
       const watching = (async () => {
@@ -115,7 +58,6 @@ export async function benchBackup(): Promise<readonly Row[]> {
       const startedAt = performance.now();
       const { archive } = await backup(ctx, name, { signal });
       const elapsedMs = performance.now() - startedAt;
-      newest = archive;
       const { manifest } = await new ArchiveCatalog(deps).show(archive).then(({ read }) => read);
       if ('payloads' in manifest) transports = manifest.payloads.map((payload) => payload.way).join(', ');
       watch.abort();
@@ -126,8 +68,6 @@ export async function benchBackup(): Promise<readonly Row[]> {
     const first: number[] = [];
     const peers: number[] = [];
     const unchanged: number[] = [];
-    const restores: number[] = [];
-    const peerRestores: number[] = [];
     const idleRss = process.memoryUsage.rss();
     for (let run = 0; run < RUNS; run++) {
       // Change one file, so that the payload is not deduplicated.
@@ -136,13 +76,8 @@ export async function benchBackup(): Promise<readonly Row[]> {
       first.push(await timeBackup());
       unchanged.push(await timeBackup());
       // Each payload is about as large as the volume.
-      for (const { id } of await deps.archives!.store.list())
-        if (run < RUNS - 1 || id !== newest) await deps.archives!.store.remove(id);
+      for (const { id } of await deps.archives!.store.list()) await deps.archives!.store.remove(id);
       await deps.archives!.store.collect();
-    }
-    for (let run = 0; run < RUNS; run++) {
-      peerRestores.push(timePeerRestore(run));
-      restores.push(await timeRestore());
     }
     const note = `${mib} MiB, half of it random, read by ${transports}; RSS ${Math.round(idleRss / MIB)} MiB, peak ${Math.round(peakRss / MIB)} MiB; includes stopping and starting the service; median of ${RUNS}`;
     const peerMs = round(median(peers));
@@ -170,23 +105,10 @@ export async function benchBackup(): Promise<readonly Row[]> {
         budgetMs: null,
         note: 'the same data a second time: read and packed again, stored once',
       },
-      {
-        bench: 'restore',
-        kind: 'in-process',
-        stacks: 1,
-        oursMs: round(median(restores)),
-        peer: PEER_RESTORE,
-        peerMs: round(median(peerRestores)),
-        ratio: round(median(peerRestores) / median(restores)),
-        budgetMs: null,
-        note: 'plan, extract to a new volume, verify, switch and wait until ready; no safety archive',
-      },
     ];
   } finally {
     await fleet.dispose();
-    // Each restore retained the previous contents in a volume of its own.
-    const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
-    for (const retained of volumes.split('\n').filter(Boolean)) docker('volume', 'rm', '-f', retained);
+    docker('volume', 'rm', '-f', volume);
   }
 }
 

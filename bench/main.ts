@@ -12,6 +12,7 @@ import { benchHeal } from './heal.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
+import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchVersion } from './version.ts';
@@ -38,6 +39,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   memory: () => benchMemory(stacks ?? 1_000),
   dashboard: () => benchDashboard(stacks ?? 1_000),
   backup: () => benchBackup(),
+  restore: () => benchRestore(),
   'backup-downtime': () => benchBackupDowntime(),
 };
 

@@ -1,0 +1,97 @@
+// Times `windlass run --once` as it carries out a signed restore request, against `zstd -d | tar -x` and a sync.
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { BenchFleet, docker } from './fleet.ts';
+import { getProgram, runWindlass, timeWindlass } from './program.ts';
+import { compareTimes, median, type Row } from './rig.ts';
+import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, readSizeMib, timeShell } from './volume-data.ts';
+
+const RUNS = 3;
+const BUDGET = 1.5;
+
+/** Runs a command as the signer does, in the repository. */
+const runInClone = (fleet: BenchFleet, ...args: readonly string[]): string =>
+  execFileSync(getProgram(), args, { cwd: fleet.repo, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
+
+/** Configures a controller that trusts one admin, whose own approval is enough. */
+function setUpTrust(fleet: BenchFleet): void {
+  const key = join(fleet.dir, 'key');
+  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'bench', '-f', key]);
+  appendFileSync(
+    join(fleet.repo, '.git/config'),
+    `[user]\nname = bench\nemail = bench@localhost\nsigningkey = ${key}.pub\n[gpg]\nformat = ssh\n`,
+  );
+  const trust = runInClone(fleet, 'trust', 'init', '--admin', `bench=${key}.pub`, '--threshold', '1');
+  writeFileSync(
+    join(fleet.dir, 'windlass.yaml'),
+    `apiVersion: windlass/v1
+kind: Controller
+sources: [{ url: ${JSON.stringify(fleet.repo)}, ref: main }]
+reconcile: { settle: 0s }
+${trust}`,
+  );
+}
+
+export async function benchRestore(): Promise<readonly Row[]> {
+  const mib = readSizeMib();
+  const fleet = new BenchFleet(1);
+  const name = fleet.names[0]!;
+  const [container, volume, peerVolume] = [`${name}-web-1`, `${name}_data`, `${name}_peer`];
+  const [packed, peerFolder] = [join(fleet.dir, 'peer.tar.zst'), join(fleet.dir, 'peer')];
+  try {
+    fleet.commit({ [`stacks/${name}/compose.yaml`]: COMPOSE_FILE });
+    setUpTrust(fleet);
+    runWindlass(fleet, 'run', '--once');
+    docker('exec', container, 'sh', '-c', `${buildFillScript(mib / 4)}; echo archived >/data/mark`);
+    const archive = runWindlass(fleet, 'backup', name).trim();
+    timeShell(`${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -o ${packed}`);
+
+    const [ours, inContainer, onHost]: [number[], number[], number[]] = [[], [], []];
+    // No measurement must pay for the writes or deletions of the one before.
+    const flush = () => execFileSync('sync');
+    for (let run = 0; run < RUNS; run++) {
+      flush();
+      inContainer.push(
+        timeShell(
+          `zstd -dcq ${packed} | ${DOCKER_RUN} -i -v ${peerVolume}:/data ${IMAGE} sh -c 'tar -C /data -xf - && sync'`,
+        ),
+      );
+      docker('volume', 'rm', peerVolume);
+      mkdirSync(peerFolder);
+      flush();
+      onHost.push(timeShell(`zstd -dcq ${packed} | tar -C ${peerFolder} -xf - && sync -f ${peerFolder}`));
+      rmSync(peerFolder, { recursive: true });
+
+      docker('exec', container, 'sh', '-c', 'echo overwritten >/data/mark');
+      const request = ['--archive', archive, '--id', `run-${run}`, '--safety', 'none', '--reason', 'bench', '--yes'];
+      runInClone(fleet, 'request', 'restore', name, ...request);
+      flush();
+      ours.push(timeWindlass(fleet, 'run', '--once'));
+      if (docker('exec', container, 'cat', '/data/mark') !== 'archived')
+        throw new Error(`the restore did not run: ${runWindlass(fleet, 'requests')}`);
+    }
+    const shared = { kind: 'command', stacks: 1 } as const;
+    return [
+      {
+        bench: 'restore',
+        ...shared,
+        peer: 'zstd -d | docker run -i … tar -x && sync',
+        ...compareTimes(median(ours), median(inContainer), BUDGET),
+        note: `${mib} MiB, half of it random; \`run --once\` checks the request and the archive, extracts, verifies, switches and deploys; no safety archive and no settle time; median of ${RUNS}`,
+      },
+      {
+        bench: 'restore-beside-host-tar',
+        ...shared,
+        peer: 'zstd -d | tar -x && sync',
+        ...compareTimes(median(ours), median(onHost), BUDGET),
+        note: 'the same runs, beside an extraction into a folder of the host',
+      },
+    ];
+  } finally {
+    await fleet.dispose();
+    // Each restore retained the previous contents in a volume of its own.
+    const volumes = docker('volume', 'ls', '-q', '--filter', `label=com.docker.compose.project=${name}`);
+    docker('volume', 'rm', '-f', peerVolume, ...volumes.split('\n').filter(Boolean));
+  }
+}
