@@ -1,4 +1,5 @@
 // `node scripts/bundle.mjs FOLDER` bundles the sources into FOLDER/bundle/main.mjs, for the tests that start the CLI.
+// Further arguments name other entry points to bundle instead.
 import { symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { bundleProgram } from './bundle-program.mjs';
@@ -12,6 +13,7 @@ await main(async () => {
   // The CLI finds package.json, apps/ and schemas/ relative to itself. Packages that are not bundled need node_modules.
   for (const name of ['package.json', 'apps', 'schemas', 'node_modules'])
     symlinkSync(path.join(root, name), path.join(folder, name));
-  await bundleProgram(ENTRIES, path.join(folder, 'bundle'));
+  const entries = process.argv.slice(3);
+  await bundleProgram(entries.length > 0 ? entries : ENTRIES, path.join(folder, 'bundle'));
   return 0;
 });
