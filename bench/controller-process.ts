@@ -10,9 +10,10 @@ import { keepHeapSmall } from '../src/cli/heap-limit.ts';
 import { Controller } from '../src/controller/controller.ts';
 import { LOCAL_NODE } from '../src/core/state/placement.ts';
 import type { NodePorts } from '../src/ports/node.ts';
+import type { NodeConnection } from '../src/ports/node-connection.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import type { SimEngine } from '../test/sim/docker/engine-state.ts';
-import { SimWorld } from '../test/sim/docker/world.ts';
+import { SimWorld, testImages } from '../test/sim/docker/world.ts';
 import { median } from './rig.ts';
 
 export interface Cost {
@@ -48,6 +49,8 @@ function openNode(node: string, world: SimWorld): NodePorts {
     for (const [id, container] of saved.containers) world.engine.containers.set(id, container);
     for (const [id, network] of saved.networks) world.engine.networks.set(id, network);
   }
+  // Otherwise the simulator would keep a timer for the end of each container's `sleep`.
+  for (const image of testImages) world.setBehaviour(image, { kind: 'serve' });
   const engine = openSimContainerEngine(world);
   return {
     ...(opened.nodePorts?.get(LOCAL_NODE) as NodePorts),
@@ -79,8 +82,10 @@ const worlds = new Map(
 const nodePorts = new Map([...worlds].map(([node, world]) => [node, openNode(node, world)]));
 const resyncing = new Set(nodePorts.keys());
 let deploys = 0;
+// Otherwise each poll of the activity would search the fleet for a stack on the local node.
+const local = { ...(opened.nodeConnections?.get(LOCAL_NODE) as NodeConnection), isConfigured: true };
 const controller = new Controller({
-  deps: { ...opened, ...nodePorts.get(LOCAL_NODE), nodePorts, nodeConnections: new Map() },
+  deps: { ...opened, ...nodePorts.get(LOCAL_NODE), nodePorts, nodeConnections: new Map([[LOCAL_NODE, local]]) },
   pollMs: 60_000,
   intervalMs: NEVER_MS,
   log({ level, stack, reason, message }) {

@@ -1,6 +1,8 @@
 // The accepted revision that the controller works from, and the stacks and holds that follow from it.
+import { listStacksOnNode } from '../core/spec/fleet-index.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Hold } from '../core/state/applied.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
 import type { RevisionVerification } from '../core/status/outcome.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { findDeployHold, NO_PENDING_RESTORES, type PendingRestores } from '../operations/reconcile/current-hold.ts';
@@ -61,10 +63,13 @@ export class ActiveRevision {
     return this.#deps.store.applied(stack) !== null && this.listRequestStacks().includes(stack);
   }
 
-  /** Lists the stacks that git declares, including the invalid ones, and those that a request created. */
-  listManagedStacks(): readonly string[] {
+  /** Lists the node's stacks that git declares, including the invalid ones, and those that a request created. */
+  listManagedStacks(node: string): readonly string[] {
     const fleet = this.snapshot?.fleet;
-    return fleet ? [...fleet.stacks.keys(), ...fleet.broken.keys(), ...this.listRequestStacks()] : [];
+    if (!fleet) return [];
+    const others = [...fleet.broken.keys(), ...this.listRequestStacks()];
+    const valid = listStacksOnNode(fleet, node).map(({ name }) => name);
+    return [...valid, ...others.filter((stack) => getNodeName(stack) === node)];
   }
 
   isManaged(stack: string): boolean {

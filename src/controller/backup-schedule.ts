@@ -34,13 +34,15 @@ export class BackupSchedule {
     this.#options = options;
   }
 
-  /** Queues a reconcile for each stack whose backup is due. */
-  async queueDue(snapshot: FleetSnapshot | null): Promise<void> {
+  /** Queues a reconcile for each stack whose backup is due, on one node or on all. */
+  async queueDue(snapshot: FleetSnapshot | null, node?: string): Promise<void> {
     const { ctx, hint, signal } = this.#options;
     if (!snapshot) return;
     const { layers, broken } = snapshot.fleet;
-    for (const name of new Set([...layers.flat(), ...broken.keys(), ...listReplacements(ctx.deps).values()]))
+    for (const name of new Set([...layers.flat(), ...broken.keys(), ...listReplacements(ctx.deps).values()])) {
+      if (node !== undefined && getNodeName(name) !== node) continue;
       if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(name)) hint(name);
+    }
   }
 
   #isAvailable(stack: string): boolean {
@@ -71,7 +73,7 @@ export class BackupSchedule {
     } finally {
       this.#busyNodes.delete(node);
     }
-    await this.queueDue(snapshot);
+    await this.queueDue(snapshot, node);
   }
 
   #reportFailure(name: string, fault: Fault): void {

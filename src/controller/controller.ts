@@ -59,6 +59,8 @@ export interface ControllerOptions {
 
 /** The most stacks of a node reconciled at once, including waiting ones. Only `concurrency` of them change its engine. */
 const MAX_IN_FLIGHT = 64;
+/** Each stack in flight costs memory and a lease. Above this total, every node keeps only a small share of its own. */
+const MAX_TOTAL_IN_FLIGHT = 256;
 /** The heartbeat lets other processes notice soon that the controller was killed. */
 const HEARTBEAT_MS = 5_000;
 /** Pull requests are updated after every fetch, and at this interval if the source is not polled. */
@@ -100,6 +102,7 @@ export class Controller {
     const queue: Queue = new Queue({
       clock: deps.clock,
       concurrency: MAX_IN_FLIGHT,
+      underLoad: { total: MAX_TOTAL_IN_FLIGHT, perGroup: deps.settings.concurrency },
       getGroup: getNodeName,
       // A single pass leaves retries to the next pass, or failing stacks could keep it running forever.
       delayMs: (failures, random) => (this.#isSinglePass ? Number.POSITIVE_INFINITY : backoffMs(failures, random)),

@@ -22,6 +22,8 @@ const WAITING_REASONS: ReadonlySet<Condition['reason']> = new Set([
 export class DependencyGate {
   readonly #scope: ControllerScope;
   readonly #waiting = new Map<string, Blocker>();
+  /** The keys of `#waiting`, by the stack that they wait for. */
+  readonly #dependents = new Map<string, Set<string>>();
   /** For each copy, the desired state for which its earlier copies were last queued. */
   readonly #announced = new Map<string, string>();
 
@@ -39,15 +41,24 @@ export class DependencyGate {
 
   /** Records what the stack waits for, so that `release` requeues it. */
   setBlocker(stack: string, blocker: Blocker | null): void {
-    if (blocker) this.#waiting.set(stack, blocker);
-    else this.#waiting.delete(stack);
+    const before = this.#waiting.get(stack);
+    if (before) {
+      const dependents = this.#dependents.get(before.provider);
+      dependents?.delete(stack);
+      if (dependents?.size === 0) this.#dependents.delete(before.provider);
+    }
+    if (!blocker) return void this.#waiting.delete(stack);
+    this.#waiting.set(stack, blocker);
+    this.#dependents.set(blocker.provider, (this.#dependents.get(blocker.provider) ?? new Set<string>()).add(stack));
   }
 
   /** Call after each reconcile of `provider`. Even a failed deploy may have created the missing network or volume. */
   release(provider: string): void {
-    for (const [stack, blocker] of [...this.#waiting])
-      if (blocker.provider === provider && (blocker.dependency !== 'declared' || !this.#isBlocking(stack, blocker)))
+    for (const stack of [...(this.#dependents.get(provider) ?? [])]) {
+      const blocker = this.#waiting.get(stack);
+      if (blocker && (blocker.dependency !== 'declared' || !this.#isBlocking(stack, blocker)))
         this.#requeue(stack, blocker);
+    }
   }
 
   /** Call this when the status of a node's stacks has changed without a reconcile. */
@@ -60,7 +71,7 @@ export class DependencyGate {
 
   /** A copy is requeued whatever became of the earlier one, so that its status gives the reason. */
   #requeue(stack: string, { provider, earlierCopy }: Blocker): void {
-    this.#waiting.delete(stack);
+    this.setBlocker(stack, null);
     if (earlierCopy) this.#scope.queue.hint(stack, `rollout after ${provider}`);
     else this.#scope.queue.add(stack, `provider ${provider} is ready`);
   }

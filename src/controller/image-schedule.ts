@@ -1,4 +1,5 @@
 // Runs a node's scheduled registry checks, one stack at a time, and queues the stacks that have a new image.
+import { listStacksOnNode } from '../core/spec/fleet-index.ts';
 import { formatImage } from '../core/state/image-pin.ts';
 import { checkRegistry, type ImageCheckResult, isImageCheckDue } from '../operations/images/check-registry.ts';
 import type { ControllerScope, NodeScope } from './scope.ts';
@@ -8,11 +9,11 @@ export const IMAGE_CHECK_MS = 30_000;
 
 /** Never throws. A check that was interrupted stays due. */
 export async function runDueImageChecks(scope: NodeScope): Promise<void> {
-  const { ctx, revision, queue, reporter, stop, nodes, node, owns } = scope;
+  const { ctx, revision, queue, reporter, stop, nodes, node } = scope;
   const digests = new Map<string, Promise<string>>();
-  for (const stack of revision.snapshot?.fleet.stacks.values() ?? []) {
+  for (const stack of revision.snapshot ? listStacksOnNode(revision.snapshot.fleet, node) : []) {
     try {
-      if (stop.aborted || !owns(stack.name) || !nodes.isReachable(node) || !isImageCheckDue(ctx, stack)) continue;
+      if (stop.aborted || !nodes.isReachable(node) || !isImageCheckDue(ctx, stack)) continue;
       const result = await checkRegistry(ctx.forStack(stack), stack.name, digests, stop);
       reportCheck(scope, stack.name, result);
       if (result.found.length > 0) queue.add(stack.name, 'new image');

@@ -9,7 +9,8 @@ import type { EngineEvent, Observed } from '../core/state/observed.ts';
 import { formatStackId } from '../core/state/stack-id.ts';
 import type { Reason } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { findInventoryRecord, listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
+import { findInventoryRecord } from '../operations/lifecycle/inventory.ts';
+import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
@@ -27,6 +28,9 @@ const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((acti
  */
 const RESYNC_EVENTS =
   /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import)|container (connected|overflow|unreadable))/;
+/** While this many stacks of a node are queued or running, the resync for such an event waits until they have ended. */
+const MIN_BURST_STACKS = 8;
+const MAX_RESYNC_DELAY_MS = 60_000;
 
 export interface NodeListener {
   /** Called when the node answers for the first time, and when an outage ends. */
@@ -44,6 +48,7 @@ export class NodeMonitor {
   /** The reason of the event that reported the outage. The outage of an unused `local` node is not reported. */
   #announced: Reason | null = null;
   #hasAnswered: boolean;
+  #isResyncDeferred = false;
   /** Aborted during an outage. */
   #lost = new AbortController();
   #eventStream = new AbortController();
@@ -82,12 +87,24 @@ export class NodeMonitor {
             for (const dependent of this.#listNamespaceDependents(container)) queue.hint(dependent, 'engine');
           const stack = formatStackId(project, node);
           if (project !== '' && revision.isManaged(stack)) queue.hint(stack, 'engine');
-          else if (project === '' && RESYNC_EVENTS.test(eventType)) void resync(eventType);
+          else if (project === '' && RESYNC_EVENTS.test(eventType)) void this.#resyncAfterBurst(resync, eventType);
         },
         onDisconnect: (error) => this.reportError(error),
         onConnect: () => void resync('engine connected'),
       });
     }
+  }
+
+  /** Every deploy causes such events, so a resync for each would evaluate the whole node once per deployed stack. */
+  async #resyncAfterBurst(resync: (trigger: string) => Promise<void>, trigger: string): Promise<void> {
+    const { deps, queue, node } = this.#scope;
+    if (queue.countBusy(node) >= MIN_BURST_STACKS) {
+      if (this.#isResyncDeferred) return;
+      this.#isResyncDeferred = true;
+      await waitAtMost(deps.clock, MAX_RESYNC_DELAY_MS, queue.idle(node));
+      this.#isResyncDeferred = false;
+    }
+    await resync(trigger);
   }
 
   /** An event stream whose packets are dropped never fails by itself, even after its node has rebooted. */
@@ -138,7 +155,7 @@ export class NodeMonitor {
     }
     this.#outage = fault;
     this.#lost.abort();
-    const stacks = [...revision.listManagedStacks(), ...this.#listAwaitingPrune()].filter(owns);
+    const stacks = [...revision.listManagedStacks(node), ...this.#listAwaitingPrune()].filter(owns);
     // Another manager may stand in for the Swarm stacks. The Swarm's monitor notices if none does.
     const canFailOver = deps.nodeConnections?.get(node)?.hasOtherManagers === true;
     reportStackOutages(
@@ -197,8 +214,8 @@ export class NodeMonitor {
   }
 
   #reportSwarmOutage(swarmFault: Fault): void {
-    const { revision, owns } = this.#scope;
-    const stacks = [...revision.listManagedStacks(), ...this.#listPrunable()].filter(
+    const { revision, node, owns } = this.#scope;
+    const stacks = [...revision.listManagedStacks(node), ...this.#listPrunable()].filter(
       (name) => owns(name) && this.isUnobserved(name, { swarmFault }),
     );
     reportStackOutages(this.#scope, stacks, swarmFault);
@@ -214,9 +231,7 @@ export class NodeMonitor {
   #listPrunable(): readonly string[] {
     const { deps, revision } = this.#scope;
     if (!revision.snapshot) return [];
-    return listUndeclared(revision.snapshot.fleet, listInventory(deps)).flatMap(({ stack, prune }) =>
-      prune ? [stack] : [],
-    );
+    return listUndeclaredInventory(deps, revision.snapshot.fleet).flatMap(({ stack, prune }) => (prune ? [stack] : []));
   }
 
   #reportReachable(): void {

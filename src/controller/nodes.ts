@@ -2,7 +2,7 @@
 import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import { closeAbandonedRuns } from '../operations/lifecycle/interrupted-runs.ts';
-import { listInventory, listUndeclared } from '../operations/lifecycle/inventory.ts';
+import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
 import { isLocked } from '../state/leases.ts';
 import { NodeController, type NodeControllerParts } from './node-controller.ts';
 import type { ReconcileResult } from './queue.ts';
@@ -104,7 +104,7 @@ export class Nodes implements NodeStates {
   #pruneFormerCopies(installed: string): void {
     const { deps, revision } = this.#scope;
     if (this.all.length === 1 || !revision.snapshot) return;
-    const removed = listUndeclared(revision.snapshot.fleet, listInventory(deps)).filter(({ prune }) => prune);
+    const removed = listUndeclaredInventory(deps, revision.snapshot.fleet).filter(({ prune }) => prune);
     for (const node of new Set(removed.map(({ stack }) => getNodeName(stack))))
       if (node !== getNodeName(installed)) void this.find(node)?.resync.run(`${installed} is deployed`);
   }

@@ -4,6 +4,7 @@ import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';
 import { listInventory } from '../operations/lifecycle/inventory.ts';
 import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
+import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
@@ -32,6 +33,7 @@ export class Pruner {
     observed: Observed,
   ): Promise<void> {
     const { deps, ctx, queue, reporter, stop, abort, node, owns } = this.#scope;
+    if (!listUndeclaredInventory(deps, snapshot.fleet).some(({ stack }) => owns(stack))) return;
     const plan = planPrune(snapshot.fleet, listInventory(deps), deps.settings.pruneLimit);
     const guard = findNodeGuard(plan, node);
     const removable = plan.removable.filter(

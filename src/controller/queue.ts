@@ -14,6 +14,8 @@ export interface QueueOptions {
   readonly clock: Clock;
   /** The most keys of one group that are processed at once. */
   readonly concurrency: number;
+  /** Once `total` keys of all groups are being processed, a group starts another only if it has fewer than `perGroup`. */
+  readonly underLoad?: { readonly total: number; readonly perGroup: number };
   /** Work that hangs in one group does not delay the others. */
   readonly getGroup: (key: string) => string;
   readonly delayMs: (failures: number, random: number) => number;
@@ -33,6 +35,8 @@ export class Queue {
   readonly #options: QueueOptions;
   /** Keys are processed in insertion order. Their triggers are kept for the run history. */
   readonly #dirty = new Map<string, QueuedKey>();
+  /** The keys of `#dirty`, by group, so that a full group is skipped without reading its keys. */
+  readonly #backlogs = new Map<string, Set<string>>();
   readonly #processing = new Set<string>();
   readonly #failures = new Map<string, number>();
   readonly #timers = new Map<string, AbortController>();
@@ -91,7 +95,9 @@ export class Queue {
     queued.triggers.add(trigger);
     queued.isHint &&= isHint;
     this.#dirty.set(key, queued);
-    this.#startWorkers();
+    const group = this.#options.getGroup(key);
+    this.#backlogs.set(group, (this.#backlogs.get(group) ?? new Set<string>()).add(key));
+    this.#startWorkers(group);
   }
 
   addAfter(key: string, ms: number, trigger: string): void {
@@ -131,6 +137,11 @@ export class Queue {
     return { queued: this.#dirty.size, running: this.#processing.size };
   }
 
+  /** The number of the group's keys that are running, plus those that are queued. */
+  countBusy(group: string): number {
+    return (this.#inFlight.get(group) ?? 0) + (this.#backlogs.get(group)?.size ?? 0);
+  }
+
   isQueued(key: string): boolean {
     return this.#dirty.has(key);
   }
@@ -159,19 +170,29 @@ export class Queue {
     for (const { timer } of this.#hintTimers.values()) timer.abort();
     this.#hintTimers.clear();
     this.#dirty.clear();
+    this.#backlogs.clear();
   }
 
-  #startWorkers(): void {
-    for (const [key, { triggers, isHint }] of this.#dirty) {
-      if (this.#closed) return;
-      const group = this.#options.getGroup(key);
-      const inFlight = this.#inFlight.get(group) ?? 0;
-      if (inFlight >= this.#options.concurrency || this.#processing.has(key)) continue;
-      this.#inFlight.set(group, inFlight + 1);
+  #hasCapacity(group: string): boolean {
+    const { concurrency, underLoad } = this.#options;
+    const inFlight = this.#inFlight.get(group) ?? 0;
+    if (underLoad && this.#processing.size >= underLoad.total && inFlight >= underLoad.perGroup) return false;
+    return inFlight < concurrency;
+  }
+
+  #startWorkers(group: string): void {
+    const backlog = this.#backlogs.get(group);
+    if (!backlog) return;
+    for (const key of backlog) {
+      if (this.#closed || !this.#hasCapacity(group)) return;
+      const queued = this.#dirty.get(key);
+      if (!queued || this.#processing.has(key)) continue;
+      this.#inFlight.set(group, (this.#inFlight.get(group) ?? 0) + 1);
       this.#dirty.delete(key);
+      backlog.delete(key);
       this.#processing.add(key);
-      if (isHint && this.failures(key) > 0) this.#early.add(key);
-      void this.#process(key, triggers);
+      if (queued.isHint && this.failures(key) > 0) this.#early.add(key);
+      void this.#process(key, queued.triggers);
     }
   }
 
@@ -189,7 +210,9 @@ export class Queue {
     this.#endedAt.set(key, ++this.#ended);
     if (!this.#early.delete(key)) this.#schedule(key, result);
     if (!this.isBusy(key)) this.#options.onIdle?.(key);
-    this.#startWorkers();
+    this.#startWorkers(group);
+    if (this.#processing.size < (this.#options.underLoad?.total ?? 0))
+      for (const other of this.#backlogs.keys()) this.#startWorkers(other);
     if (this.isIdle(group)) {
       this.#idleListeners.get(group)?.resolve();
       this.#idleListeners.delete(group);

@@ -89,7 +89,7 @@ export class Resync {
   }
 
   async #resyncOnce(trigger: string): Promise<void> {
-    const { deps, ctx, revision, queue, owns } = this.#scope;
+    const { deps, ctx, revision, queue, node } = this.#scope;
     const { monitor, recovery, pruner, isRecovering, onEvaluated } = this.#parts;
     const { snapshot } = revision;
     if (!snapshot) return;
@@ -100,7 +100,7 @@ export class Resync {
     let handovers: readonly Handover[];
     let index: ObservedIndex;
     try {
-      const names = revision.listManagedStacks().filter(owns);
+      const names = revision.listManagedStacks(node);
       // Some drift shows only in a container's details. They are cached, so only changed containers are inspected.
       index = assumeEmptyEngine(await monitor.observe(names.filter((name) => !snapshot.fleet.broken.has(name))));
       if (!index.observed.engineFault) await stopReplacedCopies(ctx, index, this.#scope.abort);

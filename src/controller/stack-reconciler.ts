@@ -1,7 +1,7 @@
 // Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
-import { listDeclaredDependencies } from '../core/plan/dependencies.ts';
+import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
 import { isQuiescedByBackup } from '../operations/backup/quiesce.ts';
@@ -301,8 +301,8 @@ export class StackReconciler {
       this.#blockages.set(name, { evaluated: current, outcome, commit: run.commit });
     if (fault === null && !evaluated.applied) this.#parts.onInstalled(name);
     if (fault === null)
-      for (const [dependent, stack] of evaluated.snapshot.fleet.stacks)
-        if (listDeclaredDependencies(stack).includes(name)) queue.add(dependent, `provider ${name} is ready`);
+      for (const dependent of listDeclaredDependents(evaluated.snapshot.fleet, name))
+        queue.add(dependent, `provider ${name} is ready`);
     return result;
   }
 }

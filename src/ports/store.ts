@@ -28,6 +28,8 @@ export interface Store {
   // Deployments
   applied(stack: string): Applied | null;
   allApplied(): readonly Applied[];
+  /** Lists the stacks whose record any process has written after `position`, which is 0 or that of an earlier result. */
+  appliedSince(position: number): { readonly stacks: readonly string[]; readonly position: number };
   putApplied(applied: Applied): void;
   deleteApplied(stack: string): void;
   attempt(stack: string): Attempt | null;
@@ -72,6 +74,8 @@ export interface Store {
   renew(name: string, owner: string, ttlMs: number, nowMs: number): boolean;
   release(name: string, owner: string): void;
   leases(): readonly Lease[];
+  /** The map is shared with the store, and only valid until the next call. */
+  leasesByName(): ReadonlyMap<string, Lease>;
   breakLease(name: string): void;
 
   /** Returns a counter that increases whenever another process writes. It is cheap to poll. */
@@ -88,6 +92,8 @@ export interface StateStore extends Store {
   putValue(key: string, value: unknown): void;
   deleteValue(key: string): void;
   values(prefix: string): ReadonlyMap<string, unknown>;
+  /** Lists the keys of `values`, without reading the values. */
+  valueKeys(prefix: string): readonly string[];
   /** Writes several values in one transaction. A key that maps to undefined is deleted. */
   putValues(values: ReadonlyMap<string, unknown>): void;
   /** Deletes a stack's records and the selected values in one transaction. Its events and history stay. */

@@ -18,6 +18,7 @@ const fences = new WeakMap<object, object>();
 const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'applied',
   'allApplied',
+  'appliedSince',
   'attempt',
   'written',
   'resolved',
@@ -31,8 +32,10 @@ const UNFENCED_STORE_METHODS: readonly (keyof StateStore)[] = [
   'renew',
   'release',
   'leases',
+  'leasesByName',
   'value',
   'values',
+  'valueKeys',
   'changeCounter',
   'close',
 ];

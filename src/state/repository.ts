@@ -1,7 +1,7 @@
 // Typed views of the store's JSON values: a family of keys with one prefix, or a single key.
 import type { StateStore } from '../ports/store.ts';
 
-export type ValueStore = Pick<StateStore, 'value' | 'values' | 'putValue' | 'deleteValue'>;
+export type ValueStore = Pick<StateStore, 'value' | 'values' | 'valueKeys' | 'putValue' | 'deleteValue'>;
 
 /** Stores each value under `prefix + id + suffix`. Keys and JSON are a stored format, so they must never change. */
 export class Repository<T> {
@@ -34,6 +34,13 @@ export class Repository<T> {
       if (key.endsWith(this.#suffix))
         entries.set(key.slice(this.prefix.length, key.length - this.#suffix.length), value as T);
     return entries;
+  }
+
+  ids(): readonly string[] {
+    return this.#store
+      .valueKeys(this.prefix)
+      .filter((key) => key.endsWith(this.#suffix))
+      .map((key) => key.slice(this.prefix.length, key.length - this.#suffix.length));
   }
 
   list(idPrefix = ''): readonly T[] {
@@ -70,13 +77,15 @@ export class SingleValue<T> {
 
 /** Returns value methods that read through to `store` and keep their writes in `written`, a deletion as undefined. */
 export function bufferValues(store: StateStore, written = new Map<string, unknown>()): ValueStore {
+  const values = (prefix: string): ReadonlyMap<string, unknown> => {
+    const all = new Map([...store.values(prefix), ...[...written].filter(([key]) => key.startsWith(prefix))]);
+    return new Map([...all].filter(([, value]) => value !== undefined));
+  };
   return {
     value: (key) => (written.has(key) ? written.get(key) : store.value(key)),
     putValue: (key, value) => void written.set(key, value),
     deleteValue: (key) => void written.set(key, undefined),
-    values(prefix) {
-      const all = new Map([...store.values(prefix), ...[...written].filter(([key]) => key.startsWith(prefix))]);
-      return new Map([...all].filter(([, value]) => value !== undefined));
-    },
+    values,
+    valueKeys: (prefix) => [...values(prefix).keys()],
   };
 }

@@ -2,7 +2,15 @@
 import type { StateStore } from '../ports/store.ts';
 import { bufferValues } from './repository.ts';
 
-const READ_METHODS: readonly PropertyKey[] = ['applied', 'allApplied', 'attempt', 'written', 'holds', 'allHolds'];
+const READ_METHODS: readonly PropertyKey[] = [
+  'applied',
+  'allApplied',
+  'appliedSince',
+  'attempt',
+  'written',
+  'holds',
+  'allHolds',
+];
 
 export function createScratchStore(store: StateStore): StateStore {
   const own: Partial<StateStore> = {

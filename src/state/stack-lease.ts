@@ -17,17 +17,7 @@ export interface LeaseOwner {
 
 type LeasesByName = ReadonlyMap<string, Lease>;
 
-/** The store returns the same list until a lease may have changed. */
-const indexes = new WeakMap<readonly Lease[], LeasesByName>();
-
-function readLeases(store: Store): LeasesByName {
-  const leases = store.leases();
-  const index = indexes.get(leases) ?? new Map(leases.map((lease) => [lease.name, lease]));
-  indexes.set(leases, index);
-  return index;
-}
-
-export const findLease = (store: Store, stack: string): Lease | undefined => readLeases(store).get(leaseName(stack));
+export const findLease = (store: Store, stack: string): Lease | undefined => store.leasesByName().get(leaseName(stack));
 
 /** Guards all leases of an operation with one signal, and with one read of the store for each check. */
 export const combineLeases = (store: Store, leases: readonly StackLease[]): LeaseGuard => ({
@@ -35,7 +25,7 @@ export const combineLeases = (store: Store, leases: readonly StackLease[]): Leas
   lost: AbortSignal.any(leases.map((lease) => lease.lost)),
   assertHeld() {
     this.lost.throwIfAborted();
-    const stored = readLeases(store);
+    const stored = store.leasesByName();
     for (const lease of leases) lease.assertHeld(stored);
   },
   isLastOwner: () => leases.every((lease) => lease.isLastOwner()),
@@ -70,7 +60,7 @@ export class StackLease implements LeaseGuard {
     this.lost.throwIfAborted();
     if (this.#isReleased) return;
     const { store, clock, settings } = this.#deps;
-    const stored = (leases ?? readLeases(store)).get(this.#name);
+    const stored = (leases ?? store.leasesByName()).get(this.#name);
     if (stored === undefined) this.#lose('it was released by another process');
     else if (stored.owner !== settings.owner) this.#lose(`it was taken over by ${stored.owner}`);
     else if (this.#isOverdue() || stored.expiresAtMs - clock.nowMs() < HEARTBEAT_MS) {

@@ -8,7 +8,7 @@ it('checks any number of leases with one read, and still notices the loss of one
   const sim = new SimEnvironment();
   onTestFinished(() => sim.dispose());
   const stacks = Array.from({ length: 50 }, (_, number) => `s${number}`);
-  const reads = vi.spyOn(sim.deps.store, 'leases');
+  const reads = vi.spyOn(sim.deps.store, 'leasesByName');
   const work = withLeases(sim.deps, stacks, { signal: undefined }, async () => {
     reads.mockClear();
     assertLeasesHeld();

@@ -14,6 +14,8 @@ export interface Documents<T> {
   get(stack: string): T | null;
   /** Returns all documents, sorted by stack name. */
   all(): ReadonlyMap<string, T>;
+  /** Lists the stacks whose document was written after `position`. */
+  since(position: number): { readonly stacks: readonly string[]; readonly position: number };
   put(stack: string, value: T): void;
   /** Reads, changes and writes in one transaction. The document is deleted if `change` returns null. */
   update(stack: string, change: (before: T | null) => T | null): void;
@@ -30,6 +32,7 @@ export function openDocumentTable<T>(
   const select = database.prepare(`SELECT id, body FROM ${table} WHERE stack = ?`);
   const selectId = database.prepare(`SELECT id FROM ${table} WHERE stack = ?`);
   const selectIds = database.prepare(`SELECT id, stack FROM ${table} ORDER BY stack`);
+  const selectSince = database.prepare(`SELECT id, stack FROM ${table} WHERE id > ? ORDER BY id`);
   const selectIdentical = database.prepare(`SELECT 1 FROM ${table} WHERE stack = ? AND body = ?`);
   // REPLACE deletes and inserts, so AUTOINCREMENT gives the row an ID that was never used before.
   const replace = database.prepare(`INSERT OR REPLACE INTO ${table} (stack, body) VALUES (?, ?) RETURNING id`);
@@ -99,6 +102,11 @@ export function openDocumentTable<T>(
       for (const stack of found.keys()) validated.add(stack);
       cachedAll = found;
       return found;
+    },
+
+    since(position) {
+      const rows = selectSince.all(position);
+      return { stacks: rows.map((row) => String(row['stack'])), position: Number(rows.at(-1)?.['id'] ?? position) };
     },
 
     put(stack, value) {

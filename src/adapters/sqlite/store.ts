@@ -25,6 +25,9 @@ const WRITES_PER_TRIM = 1_024;
 
 const DEFAULT_PAGE = 200;
 
+/** No character sorts after this one. */
+const LAST_CHARACTER = '\u{10FFFF}';
+
 export interface StoreInput {
   /** The directory is created with mode 0700 if it is missing. */
   readonly directory: string;
@@ -104,6 +107,10 @@ export function openStore(input: StoreInput): StateStore {
 
   const selectValue = database.prepare('SELECT body FROM named_values WHERE key = ?');
   const selectValues = database.prepare('SELECT key, body FROM named_values WHERE key >= ? AND key < ? ORDER BY key');
+  // One array is several times faster to fetch than a row for each key.
+  const selectKeys = database.prepare(
+    'SELECT json_group_array(key) AS keys FROM (SELECT key FROM named_values WHERE key >= ? AND key < ? ORDER BY key)',
+  );
   const upsertValue = database.prepare('INSERT OR REPLACE INTO named_values VALUES (?, ?)');
   const deleteValuesFrom = database.prepare('DELETE FROM named_values WHERE key >= ? AND key < ?');
   const deleteValue = database.prepare('DELETE FROM named_values WHERE key = ?');
@@ -119,15 +126,22 @@ export function openStore(input: StoreInput): StateStore {
   };
 
   // Every mutation checks the leases first, and a deploy of a large fleet holds thousands of them.
-  let cachedLeases: { readonly changes: number; readonly leases: readonly Lease[] } | null = null;
-  const writeLeases = <T>(write: () => T): T => {
+  let cachedLeases: { readonly changes: number; readonly leases: Map<string, Lease> } | null = null;
+  const writeLease = <T>(name: string, write: () => T): T => {
+    const cached = cachedLeases;
+    // If the write fails, all leases are read again.
     cachedLeases = null;
-    return database.write('disk', write);
+    const [result, row] = database.write('disk', () => [write(), selectLease.get(name)] as const);
+    if (row === undefined) cached?.leases.delete(name);
+    else cached?.leases.set(name, toLease(row));
+    cachedLeases = cached;
+    return result;
   };
 
   return {
     applied: (stack) => applied.get(stack),
     allApplied: () => [...applied.all().values()],
+    appliedSince: (position) => applied.since(position),
     putApplied: (record) => applied.put(record.stack, record),
     deleteApplied: (stack) => applied.delete(stack),
     attempt: (stack) => attempts.get(stack),
@@ -219,7 +233,7 @@ export function openStore(input: StoreInput): StateStore {
     readJournal: (run) => selectJournal.all(run).map(toJournalEntry),
 
     acquire(name, owner, ttlMs, nowMs) {
-      return writeLeases(() => {
+      return writeLease(name, () => {
         const row = selectLease.get(name);
         const existing = row === undefined ? null : toLease(row);
         const isLive = existing !== null && existing.expiresAtMs > nowMs;
@@ -230,14 +244,19 @@ export function openStore(input: StoreInput): StateStore {
       });
     },
     // The owner can renew an expired lease that no other process acquired, because exclusion was never broken.
-    renew: (name, owner, ttlMs, nowMs) => writeLeases(() => extendLease.run(nowMs + ttlMs, name, owner) === 1),
-    release: (name, owner) => void writeLeases(() => deleteOwnedLease.run(name, owner)),
-    leases() {
+    renew: (name, owner, ttlMs, nowMs) => writeLease(name, () => extendLease.run(nowMs + ttlMs, name, owner) === 1),
+    release: (name, owner) => void writeLease(name, () => deleteOwnedLease.run(name, owner)),
+    leases: () => selectLeases.all().map(toLease),
+    leasesByName() {
       const changes = database.changes();
-      if (cachedLeases?.changes !== changes) cachedLeases = { changes, leases: selectLeases.all().map(toLease) };
+      if (cachedLeases?.changes !== changes)
+        cachedLeases = {
+          changes,
+          leases: new Map(selectLeases.all().map((row) => [String(row['name']), toLease(row)])),
+        };
       return cachedLeases.leases;
     },
-    breakLease: (name) => void writeLeases(() => deleteLease.run(name)),
+    breakLease: (name) => void writeLease(name, () => deleteLease.run(name)),
 
     /** Returns undefined if the key does not exist. */
     value(key) {
@@ -263,10 +282,10 @@ export function openStore(input: StoreInput): StateStore {
       });
     },
     values(prefix) {
-      // No character sorts after U+10FFFF.
-      const rows = selectValues.all(prefix, `${prefix}\u{10FFFF}`);
+      const rows = selectValues.all(prefix, prefix + LAST_CHARACTER);
       return new Map(rows.map((row) => [String(row['key']), JSON.parse(String(row['body'])) as unknown]));
     },
+    valueKeys: (prefix) => JSON.parse(String(selectKeys.get(prefix, prefix + LAST_CHARACTER)?.['keys'])) as string[],
 
     changeCounter: () => database.changes(),
     close: () => database.close(),

@@ -113,7 +113,12 @@ export function inferDependencies(
   index: ObservedIndex,
 ): ReadonlyMap<string, readonly Dependency[]> {
   const inferred = new Map<string, Dependency[]>();
-  const edges = new Map([...declarations].map(([name, stack]) => [name, [...listDeclaredDependencies(stack)]]));
+  // The edges are looked up on demand, because the controller calls this for every new stack of a large fleet.
+  const listProviders = (name: string): readonly string[] => {
+    const declaration = declarations.get(name);
+    const added = (inferred.get(name) ?? []).map(({ stack }) => stack);
+    return declaration ? [...listDeclaredDependencies(declaration), ...added] : [];
+  };
   const sorted = projects.toSorted((a, b) => (a.stack < b.stack ? -1 : 1));
   const uses = sorted.flatMap((desired) => listMissingResources(desired, index));
   const candidates: Candidate[] = [...Map.groupBy(uses, ({ kind, resource }) => `${kind} ${resource.name}`).values()]
@@ -126,12 +131,13 @@ export function inferDependencies(
     });
   candidates.push(...listReplacers(sorted, index));
   for (const { stack, creator, external } of candidates.sort((a, b) => Number(b.external) - Number(a.external))) {
-    const providers = edges.get(stack);
-    if (!providers || stack === creator) continue;
-    providers.push(creator);
+    if (!declarations.has(stack) || stack === creator) continue;
+    const edges = {
+      has: (name: string) => declarations.has(name),
+      get: (name: string) => (name === stack ? [creator] : []).concat(listProviders(name)),
+    };
     const dependency: Dependency = { stack: creator, kind: external ? 'creator' : 'co-creator' };
-    if (findCycleThrough(stack, edges)) providers.pop();
-    else inferred.set(stack, [...(inferred.get(stack) ?? []), dependency]);
+    if (!findCycleThrough(stack, edges)) inferred.set(stack, [...(inferred.get(stack) ?? []), dependency]);
   }
   return inferred;
 }

@@ -4,7 +4,7 @@
 export type Edges = ReadonlyMap<string, readonly string[]>;
 
 /** Returns the shortest cycle that starts at `name`, or null if there is none. */
-export function findCycleThrough(name: string, edges: Edges): readonly string[] | null {
+export function findCycleThrough(name: string, edges: Pick<Edges, 'get' | 'has'>): readonly string[] | null {
   const cameFrom = new Map<string, string>();
   let frontier = [name];
   while (frontier.length > 0) {

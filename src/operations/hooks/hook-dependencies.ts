@@ -15,7 +15,7 @@ import { createRefs } from '../../refs/registry.ts';
 import { createStackResolver as stackRefs } from '../../refs/stack.ts';
 import type { OperationContext } from '../context.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
-import { listInventory } from '../lifecycle/inventory.ts';
+import { findInInventory } from '../lifecycle/inventory.ts';
 import { getNodeFacts } from '../nodes/node-facts.ts';
 import { listNodesInUse } from '../nodes/nodes-in-use.ts';
 import { getStacksDir, getTreeDir } from '../resolve/paths.ts';
@@ -38,7 +38,7 @@ export function createRestoreOnlyDeps(
 ): HookDeps {
   const ctx = parent.forStack(run.stack);
   const { clock, state, redact } = ctx.deps;
-  const deployed = listInventory(ctx.deps).find((applied) => applied.stack === run.stack);
+  const deployed = findInInventory(ctx.deps, run.stack);
   const desired = deployed?.desired ?? {
     stack: run.stack,
     project: run.project,
@@ -68,7 +68,7 @@ export function createRestoreOnlyDeps(
     journal: state.hookJournal,
     ports: createRuntimePorts(
       ctx,
-      (deployed ?? state.stack.installing.get(run.stack))?.runtime,
+      deployed?.runtime,
       () => Promise.reject(new Error('HTTP requests are unavailable while restoring replica counts')),
       {
         home: getStacksDir(ctx.deps.settings.stateDir),

@@ -5,7 +5,8 @@ import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isRestoredHold, outlastsDeclaration } from '../reconcile/request-holds.ts';
-import { listInventory } from './inventory.ts';
+import { isInInventory } from './inventory.ts';
+import { isDeclared } from './undeclared-stacks.ts';
 
 /**
  * A typical case is an invalid stack that was then removed from git. Nothing is deleted while the fleet has a load
@@ -19,11 +20,10 @@ export function deleteUndeclaredStatus(
 ): void {
   const { store, state } = deps;
   if (fleet.diagnostics.some((diagnostic) => diagnostic.severity === 'error')) return;
-  const deployed = new Set(listInventory(deps).map((applied) => applied.stack));
-  for (const stack of new Set([...store.allConditions().keys(), ...store.allHolds().keys()])) {
-    const isDeclared = fleet.stacks.has(stack) || fleet.broken.has(stack);
+  const stored = [...store.allConditions().keys(), ...store.allHolds().keys()];
+  for (const stack of new Set(stored.filter((name) => !isDeclared(fleet, name)))) {
     // Pseudo stacks such as `@fleet` start with a character that no stack name can start with.
-    if (isDeclared || deployed.has(stack) || !/^[a-z0-9]/.test(stack) || store.attempt(stack) !== null) continue;
+    if (isInInventory(deps, stack) || !/^[a-z0-9]/.test(stack) || store.attempt(stack) !== null) continue;
     if (!store.holds(stack).every(isRequestHold) || isQueued(stack) || isLocked(deps, stack)) continue;
     // The target of a restore may not be declared yet.
     if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === stack)) continue;

@@ -13,8 +13,9 @@ export const markInstalling = (state: State, applied: Applied): void =>
 /** Lists the deployed stacks, and those whose first deploy started but has not succeeded. */
 export function listInventory({ store, state }: Pick<Dependencies, 'store' | 'state'>): readonly Applied[] {
   const applied = store.allApplied();
+  const deployed = new Set(applied.map(({ stack }) => stack));
   const installing = state.stack.installing.list();
-  return [...applied, ...installing.filter((record) => !applied.some((other) => other.stack === record.stack))];
+  return [...applied, ...installing.filter(({ stack }) => !deployed.has(stack))];
 }
 
 export const findInInventory = (
@@ -24,7 +25,7 @@ export const findInInventory = (
 
 /** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
 export const isInInventory = (deps: Pick<Dependencies, 'store' | 'state'>, stack: string): boolean =>
-  listInventory(deps).some((record) => record.stack === stack);
+  findInInventory(deps, stack) !== null;
 
 export const filterByNode = (records: readonly Applied[], node: string): readonly Applied[] =>
   records.filter(({ stack }) => getNodeName(stack) === node);

@@ -13,11 +13,11 @@ import {
   listRequiredStacks,
   mayDependOnOthers,
 } from '../../core/plan/dependencies.ts';
+import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
-import { getNodeName } from '../../core/state/stack-id.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
@@ -153,12 +153,10 @@ export class StackEvaluator {
     const faults = new Map<string, Fault>();
     const isNew = (name: string): boolean => this.#deps.store.applied(name) === null;
     if (outgoing.undeclared.length === 0) return faults;
-    const unselected = (outgoing.pruned.length > 0 ? [...snapshot.fleet.stacks.keys()] : []).filter(
-      (name) =>
-        evaluations.every((evaluation) => evaluation.name !== name) &&
-        isNew(name) &&
-        getNodeName(name) === this.#node.name,
-    );
+    const selected = new Set(evaluations.map(({ name }) => name));
+    const unselected = (outgoing.pruned.length > 0 ? listStacksOnNode(snapshot.fleet, this.#node.name) : [])
+      .map(({ name }) => name)
+      .filter((name) => !selected.has(name) && isNew(name));
     const others = await Promise.all(unselected.map((name) => this.evaluateStack(name, snapshot, index)));
     for (const evaluation of [...evaluations, ...others]) {
       if (evaluation.kind !== 'evaluated') continue;
@@ -181,7 +179,7 @@ export class StackEvaluator {
     const evaluated = results.filter((result) => result.kind === 'evaluated');
     for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
     if (!evaluated.some(({ resolved }) => mayDependOnOthers(resolved.desired, index))) return results;
-    const projects = [...fleet.stacks.values()].flatMap((stack) => this.#projects.get(stack) ?? []);
+    const projects = listStacksOnNode(fleet, this.#node.name).flatMap((stack) => this.#projects.get(stack) ?? []);
     const inferred = inferDependencies(fleet.stacks, projects, index);
     return results.map((result) =>
       result.kind === 'evaluated'

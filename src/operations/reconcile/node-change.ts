@@ -7,22 +7,18 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listInventory, listUndeclared } from '../lifecycle/inventory.ts';
+import { isDeclared, listUndeclaredInventory } from '../lifecycle/undeclared-stacks.ts';
 import type { EvaluatedStack } from './evaluated-stack.ts';
 import { listNodeData, type NodeLocator } from './node-data.ts';
 import { isMovedHold } from './request-holds.ts';
 import { isCreatedByRequest, isTemporaryStack } from './request-stacks.ts';
-
-const isDeclared = (fleet: LoadedFleet, name: string): boolean => fleet.stacks.has(name) || fleet.broken.has(name);
 
 export const isSameProjectElsewhere = (a: string, b: string): boolean =>
   getProjectName(a) === getProjectName(b) && a !== b;
 
 /** Lists the undeclared stacks on other nodes that a new stack continues: they have its name, or they resemble it. */
 export function listFormerCopies(deps: Dependencies, fleet: LoadedFleet, desired: Desired): readonly Applied[] {
-  const undeclared = listUndeclared(fleet, listInventory(deps)).filter(
-    (applied) => !isTemporaryStack(deps.state, applied),
-  );
+  const undeclared = listUndeclaredInventory(deps, fleet).filter((applied) => !isTemporaryStack(deps.state, applied));
   const named = undeclared.filter(({ stack }) => isSameProjectElsewhere(stack, desired.stack));
   const isElsewhere = ({ stack }: Applied): boolean => getNodeName(stack) !== getNodeName(desired.stack);
   if (named.length > 0 || !undeclared.some(isElsewhere)) return named;

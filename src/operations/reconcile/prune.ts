@@ -8,8 +8,9 @@ import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isInInventory, listInventory, listUndeclared } from '../lifecycle/inventory.ts';
+import { isInInventory, listInventory } from '../lifecycle/inventory.ts';
 import { findNodeGuard, type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
+import { listUndeclaredInventory } from '../lifecycle/undeclared-stacks.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import type { Handover } from './handover.ts';
 import { findNodeHandovers } from './node-handover.ts';
@@ -42,11 +43,12 @@ export const listUnguarded = ({ guard, removable }: PrunePlan): readonly Applied
 
 /** Lists the undeclared stacks, and those of them whose ports and container names a deploy may take over. */
 export function listOutgoingStacks(deps: Dependencies, fleet: LoadedFleet): OutgoingStacks {
-  const inventory = listInventory(deps);
-  const plan = planPrune(fleet, inventory, deps.settings.pruneLimit);
+  const undeclared = listUndeclaredInventory(deps, fleet);
+  if (!undeclared.some(({ prune }) => prune)) return { pruned: [], undeclared };
+  const plan = planPrune(fleet, listInventory(deps), deps.settings.pruneLimit);
   return {
     pruned: plan.removable.filter(({ stack }) => findNodeGuard(plan, getNodeName(stack)) === null),
-    undeclared: listUndeclared(fleet, inventory),
+    undeclared,
   };
 }
 

@@ -6,7 +6,7 @@ import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import type { State } from '../../state/state.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listUndeclared } from '../lifecycle/inventory.ts';
+import { listUndeclaredApplied } from '../lifecycle/undeclared-stacks.ts';
 
 /**
  * Deletes the records of an uninstalled stack, including its synthetic commit. Unless `isDataRemoved` is set, the names
@@ -27,7 +27,7 @@ export const listRequestStacks = (
   deps: Pick<Dependencies, 'store' | 'state'>,
   fleet: LoadedFleet,
 ): readonly Applied[] =>
-  listUndeclared(fleet, deps.store.allApplied()).filter((applied) => isCreatedByRequest(deps.state, applied));
+  listUndeclaredApplied(deps.store, fleet).filter((applied) => isCreatedByRequest(deps.state, applied));
 
 /** Whether a request created the stack, even if git has declared it since. */
 export const isCreatedByRequest = (state: State, applied: Applied): boolean =>

@@ -1,4 +1,5 @@
 // Loads the fleet that a commit declares, and caches the last few results.
+import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import { type LoadCache, load } from '../../core/spec/load.ts';
 import type { LoadedFleet, LoadInput, LoadRequest, Text } from '../../core/spec/loaded.ts';
 import type { Listing } from '../../core/state/listing.ts';
@@ -48,7 +49,7 @@ export class FleetReader {
   /** Whether one of the commits that were read last declares a Swarm stack on the node. */
   declaresSwarm(node: string): boolean {
     for (const { fleet } of this.#snapshots.values())
-      for (const stack of fleet.stacks.values()) if (stack.runtime === 'swarm' && stack.node === node) return true;
+      if (listStacksOnNode(fleet, node).some(({ runtime }) => runtime === 'swarm')) return true;
     return false;
   }
 
