@@ -52,6 +52,10 @@ export function openNode(
           nodeFiles.discardSnapshot();
           return engine.observe(options);
         },
+        observeProject(project, signal) {
+          nodeFiles.discardSnapshot();
+          return engine.observeProject(project, signal);
+        },
         up: (input) => checkSharedPaths().then(() => engine.up(input)),
       },
       swarm,

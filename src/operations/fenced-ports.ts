@@ -8,7 +8,17 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
     ...deps,
     store: fenceStore(store),
     engine: fencePort(engine, {
-      unfenced: ['info', 'composeVersion', 'observe', 'events', 'resolve', 'logs', 'saveImage', 'close'],
+      unfenced: [
+        'info',
+        'composeVersion',
+        'observe',
+        'observeProject',
+        'events',
+        'resolve',
+        'logs',
+        'saveImage',
+        'close',
+      ],
       // On a full disk no process can acquire the lease, so nothing else would restart the services of a backup.
       untilTakeover: ['start', 'unpause'],
     }),

@@ -1,7 +1,7 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
 import type { Model, Resources } from '../core/state/desired.ts';
-import type { EngineEvent, Observed } from '../core/state/observed.ts';
+import type { EngineEvent, Observed, ObservedContainer } from '../core/state/observed.ts';
 
 export interface EngineInfo {
   readonly id: string;
@@ -86,6 +86,8 @@ export interface ContainerEngine {
    * partial result.
    */
   observe(options: ObserveOptions): Promise<Observed>;
+  /** Lists only the containers with a project's label, with their details. It does not look for failed port proxies. */
+  observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;
   /**

@@ -180,6 +180,10 @@ describe.each([
           2,
       );
       const projectContainers = observed.containers.filter((container) => container.project === target.project);
+      const summarize = (list: readonly ObservedContainer[]) =>
+        list.map(({ name, state, health, detail }) => `${name} ${state} ${health} ${detail?.restartCount}`).sort();
+      expect(summarize(await world.runtime.observeProject(target.project))).toEqual(summarize(projectContainers));
+      expect(await world.runtime.observeProject(`${target.project}-absent`)).toEqual([]);
       const web = projectContainers
         .filter((container) => container.service === 'web')
         .sort((left, right) => left.number - right.number);

@@ -98,7 +98,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   );
   const compose = openCompose({ run, environment, host, limits });
   const cache = new ContainerCache(() => clock.nowMs());
-  const { identify, inspect, observe, findProject } = createStateReader(
+  const { identify, inspect, observe, observeProject, findProject } = createStateReader(
     client,
     cache,
     clock,
@@ -276,6 +276,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     },
     composeVersion: async (signal) => (await compose.identify(signal)).build,
     observe,
+    observeProject,
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => compose.resolve(input),
     up,

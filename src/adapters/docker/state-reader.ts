@@ -36,6 +36,7 @@ export interface StateReader {
   /** Returns null if the container does not exist. */
   inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null>;
   observe(input: ObserveOptions): Promise<Observed>;
+  observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
   /** Returns the Compose project of a network or volume as last observed, or an empty string. */
   findProject(kind: 'network' | 'volume', id: string): string;
 }
@@ -73,6 +74,35 @@ export function createStateReader(
       if (isNotFound(error)) return null;
       throw error;
     }
+  }
+
+  /** Returns null if the container has been removed, and undefined if its details are unknown. */
+  async function readDetail(id: string, signal: AbortSignal | undefined): Promise<ContainerDetail | null | undefined> {
+    const found = await inspect(id, signal).catch((error: unknown) => {
+      // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
+      if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
+      throw error;
+    });
+    return found && toContainerDetail(found);
+  }
+
+  async function observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]> {
+    const query = { all: 1, filters: JSON.stringify({ label: [`${composeLabel.project}=${project}`] }) };
+    const containers = await client.json<readonly ApiContainer[]>({
+      method: 'GET',
+      path: '/containers/json',
+      query,
+      signal,
+    });
+    const details = new Map<string, ContainerDetail | null | undefined>();
+    await forEachConcurrently(containers, inspectConcurrency, async ({ Id }) => {
+      details.set(Id, cache.getDetail(Id) ?? (await readDetail(Id, signal)));
+    });
+    return containers
+      .filter(({ Id }) => details.get(Id) !== null)
+      .map((container) =>
+        toObservedContainer(container, cache.wasStoppedManually(container.Id), details.get(container.Id) ?? null),
+      );
   }
 
   async function observe(input: ObserveOptions): Promise<Observed> {
@@ -115,13 +145,8 @@ export function createStateReader(
     const fresh = new Map<string, ContainerDetail | null>();
     const loadDetail = async (container: ApiContainer): Promise<void> => {
       const version = cache.getVersion(container.Id);
-      const found = await inspect(container.Id, signal).catch((error: unknown) => {
-        // The engine has just responded, so one hanging inspect only leaves that container's details unknown.
-        if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return undefined;
-        throw error;
-      });
-      if (found === undefined) return;
-      const detail = found === null ? null : toContainerDetail(found);
+      const detail = await readDetail(container.Id, signal);
+      if (detail === undefined) return;
       fresh.set(container.Id, detail);
       if (detail !== null) cache.putDetail(container.Id, version, detail);
     };
@@ -166,7 +191,7 @@ export function createStateReader(
     };
   }
 
-  return { identify, inspect, observe, findProject: (kind, id) => owners[kind].get(id) ?? '' };
+  return { identify, inspect, observe, observeProject, findProject: (kind, id) => owners[kind].get(id) ?? '' };
 }
 
 function isNotFound(error: unknown): boolean {

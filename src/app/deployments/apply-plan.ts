@@ -79,14 +79,18 @@ export async function applyPlan(
     });
     for (const [name, fault] of outcome.failures) failures.set(name, fault);
     for (const { stack } of outcome.removed) publishUninstalled(ctx.deps, stack, revision);
-    const toRollBack = new Map<EvaluatedStack, Fault>();
-    for (const planned of work) {
-      if (outcome.notStarted.includes(planned.name)) continue;
-      const fault = failures.get(planned.name) ?? null;
-      const conclusion = await concludeDeploy(ctx, planned, fault, view.snapshot);
-      if (fault && conclusion.rollBack) toRollBack.set(planned, fault);
-    }
-    for (const [planned, fault] of toRollBack)
+    const notStarted = new Set(outcome.notStarted);
+    // Concurrent observations of one node are merged.
+    const toRollBack = await Promise.all(
+      work
+        .filter(({ name }) => !notStarted.has(name))
+        .map(async (planned) => {
+          const fault = failures.get(planned.name) ?? null;
+          const conclusion = await concludeDeploy(ctx, planned, fault, view.snapshot);
+          return fault && conclusion.rollBack ? [{ planned, fault }] : [];
+        }),
+    );
+    for (const { planned, fault } of toRollBack.flat())
       await rollBack(ctx.forStack(planned.name), planned, fault, view, note, options).catch((error: unknown) =>
         note(`${planned.name}: cannot be rolled back: ${toNodeFault(ctx, error).message}`),
       );

@@ -78,3 +78,16 @@ export async function getEvaluation(
   ctx.cache.set(key, evaluated);
   return evaluated;
 }
+
+/** Like a fresh `getEvaluation`, but observes only what the stack's health depends on. */
+export async function refreshHealth(
+  run: DeployRun,
+  { cache }: Pick<StepContext, 'cache'>,
+  stack: string,
+): Promise<EvaluatedStack> {
+  const latest = await getEvaluation(run, { cache, fresh: false }, stack);
+  const index = await run.ctx.runtimeFor(latest.stack).observeHealth(latest);
+  const evaluated = await run.ctx.forStack(latest.stack).evaluator.reevaluate(run.stacks.get(stack) ?? latest, index);
+  cache.set(evaluationKey.at(stack), evaluated);
+  return evaluated;
+}

@@ -54,6 +54,17 @@ export class EngineObserver {
     return promise;
   }
 
+  /**
+   * Reads only one project's containers, and takes everything else from `before`. Its cost does not grow with the
+   * fleet, but the result is current only for that project's health.
+   */
+  async refreshProject({ observed }: ObservedIndex, project: string): Promise<ObservedIndex> {
+    const current = await this.#engine.observeProject(project);
+    const ids = new Set(current.map(({ id }) => id));
+    const others = observed.containers.filter((container) => container.project !== project && !ids.has(container.id));
+    return indexObserved({ ...observed, containers: [...others, ...current] });
+  }
+
   /** Observes the node for one stack, and throws unless its half of the node was read. The other half may look empty. */
   async observeFor(stack: Placement): Promise<ObservedIndex> {
     const known = await this.observe('known');

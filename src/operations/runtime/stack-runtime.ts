@@ -1,6 +1,7 @@
 // The interface of a runtime, which compares and changes whole stacks on one node.
 import type { StackDiff } from '../../core/diff/change.ts';
 import type { DiffInput } from '../../core/diff/context.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { RequiredImages } from '../../core/images/required-images.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
@@ -32,6 +33,8 @@ export interface StackRuntime {
   estimateRollout(stack: EvaluatedStack, timeoutMs: number): { readonly applyMs: number; readonly settleMs: number };
   /** Makes the changes in the stack's diff. It does not wait for the stack to settle. */
   apply(stack: EvaluatedStack, ctx: RunContext): Promise<void>;
+  /** Observes again at least what the stack's health depends on. */
+  observeHealth(stack: EvaluatedStack): Promise<ObservedIndex>;
   /** Returns a function that assesses the successive evaluations of one stack while it settles. */
   watchHealth(): (stack: EvaluatedStack) => Health;
   /** Reads the end of the log that may explain a problem. It never throws. */

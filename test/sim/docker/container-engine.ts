@@ -176,6 +176,19 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
 
     composeVersion: async () => world.composeVersion,
 
+    observeProject: (project, signal) =>
+      call({ method: 'observe', mutating: false, target: `only ${project}`, signal }, () =>
+        [...engine.containers.values()]
+          .filter(({ spec }) => spec.labels[composeLabel.project] === project)
+          .map((container) =>
+            engine.observed(
+              container,
+              memory.wasStoppedManually(container.id),
+              memory.getDetail(container.id) ?? engine.detail(container),
+            ),
+          ),
+      ),
+
     observe: (options) =>
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);

@@ -7,7 +7,13 @@ import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { StackRuntime } from '../../runtime/stack-runtime.ts';
-import { createSupersededFault, type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import {
+  createSupersededFault,
+  type DeployRun,
+  type DeployTarget,
+  getEvaluation,
+  refreshHealth,
+} from '../deploy-run.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
 export const settledKey = planKey<Health>('settled');
@@ -47,7 +53,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         ctx.signal.throwIfAborted();
         // Do not wait for a revision that is about to be replaced.
         if (superseded?.aborted) throw createSupersededFault();
-        const evaluated = await getEvaluation(run, { cache: ctx.cache, fresh: true }, payload.stack);
+        const evaluated = await refreshHealth(run, ctx, payload.stack);
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
         if (health.state === 'failed') throw await createHealthFault(runtime, health.problems);

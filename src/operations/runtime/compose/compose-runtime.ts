@@ -3,6 +3,7 @@ import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import type { DiffInput } from '../../../core/diff/context.ts';
 import { diffStack } from '../../../core/diff/diff.ts';
+import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
 import { describeRollouts } from '../../../core/diff/rollouts.ts';
 import { observeImages } from '../../../core/images/pins.ts';
 import { listRequiredImages, type RequiredImages } from '../../../core/images/required-images.ts';
@@ -59,6 +60,10 @@ export class ComposeRuntime implements StackRuntime {
     const { desired } = stack.resolved;
     const containers = listProjectContainers(await this.#observer.observe([desired.project]), desired.project);
     recordDroppedLimits(this.#deps.state, desired, changes, containers);
+  }
+
+  observeHealth({ index, resolved }: EvaluatedStack): Promise<ObservedIndex> {
+    return this.#observer.refreshProject(index, resolved.desired.project);
   }
 
   /** Only the restarts since the first evaluation count against a container. */

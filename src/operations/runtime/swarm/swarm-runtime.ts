@@ -1,5 +1,6 @@
 // Runs a stack as services of the Swarm that a node manages. Swarm schedules the tasks.
 import type { DiffInput } from '../../../core/diff/context.ts';
+import type { ObservedIndex } from '../../../core/diff/observed-index.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { type Applied, hasSameTarget } from '../../../core/state/applied.ts';
@@ -13,6 +14,7 @@ import { getMode, getReplicas } from '../../../core/swarm/spec-fields.ts';
 import { findService } from '../../../core/swarm/stack-objects.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EngineObserver } from '../engine-observer.ts';
 import { collectLogTail } from '../log-tail.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { applyChanges } from './apply.ts';
@@ -24,9 +26,11 @@ import { waitForTasks } from './wait-for-tasks.ts';
 export class SwarmRuntime implements StackRuntime {
   readonly usesProjectFolder = false;
   readonly #deps: Dependencies;
+  readonly #observer: EngineObserver;
 
-  constructor(deps: Dependencies) {
+  constructor(deps: Dependencies, observer: EngineObserver) {
     this.#deps = deps;
+    this.#observer = observer;
   }
 
   compare(input: DiffInput): ReturnType<StackRuntime['compare']> {
@@ -70,6 +74,10 @@ export class SwarmRuntime implements StackRuntime {
   }
 
   /** The cluster keeps the history of each replica, so one observation tells all. */
+  observeHealth({ resolved }: EvaluatedStack): Promise<ObservedIndex> {
+    return this.#observer.observe([resolved.desired.project]);
+  }
+
   watchHealth(): (stack: EvaluatedStack) => Health {
     return ({ health }) => health;
   }
