@@ -78,6 +78,18 @@ export interface StagedPayload {
   discard(): Promise<void>;
 }
 
+/** Identifies the state of a volume or folder by its metadata. */
+export interface PayloadFingerprint {
+  readonly digest: string;
+  /** An estimate of the size of the uncompressed tar. */
+  readonly sizeBytes: number;
+  /**
+   * Once this returns true, every write changes the digest, so a read that starts later is valid for as long as the
+   * digest stays the same. `Payloads.stage` includes such a barrier.
+   */
+  awaitBarrier(): Promise<boolean>;
+}
+
 export interface WritePayloadOptions {
   readonly signal: AbortSignal;
   /** Receives the uncompressed bytes done so far in each pass over the data. Most writes need no `checking`. */
@@ -130,6 +142,8 @@ export interface Payloads extends DataMover {
    * not possible, for example PAYLOAD_NO_SPACE.
    */
   stage?(source: PayloadSource, options: StagePayloadOptions): Promise<StagedPayload | null>;
+  /** Returns null if the data is small, or if a change to it might not show in its metadata. */
+  fingerprint?(source: PayloadSource, options: StagePayloadOptions): Promise<PayloadFingerprint | null>;
   /** Estimates the size of the uncompressed tar. Returns null if there is no cheap way to do so. */
   measure?(source: PayloadSource, options: StagePayloadOptions): Promise<number | null>;
   /**

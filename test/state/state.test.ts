@@ -31,6 +31,7 @@ const KEYS = {
     backupSchedules: 'backup-schedule/',
     backupFailures: 'backup-failing/',
     lastBackups: 'last-backup/',
+    reusablePayloads: 'reusable-payloads/',
     quiesced: 'quiesced/',
     moveMarkers: 'moving/',
     generations: 'generation/',
@@ -140,8 +141,20 @@ describe('clearStack', () => {
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
-    ['uninstall', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/']],
-    ['purge', ['installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/', 'previous/', 'left-data/']],
+    ['uninstall', ['reusable-payloads/', 'installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/']],
+    [
+      'purge',
+      [
+        'reusable-payloads/',
+        'installing/',
+        'created/',
+        'image-check/',
+        'rejected-images/',
+        'refused/',
+        'previous/',
+        'left-data/',
+      ],
+    ],
     [
       'drill-end',
       [
@@ -152,6 +165,7 @@ describe('clearStack', () => {
         'refused/',
         'previous/',
         'left-data/',
+        'reusable-payloads/',
         'heals/',
         'secrets/',
         'generation/',

@@ -6,6 +6,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import type { DataMover } from '../../ports/data-mover.ts';
 import type {
   PayloadFacts,
+  PayloadFingerprint,
   PayloadReading,
   PayloadSource,
   Payloads,
@@ -27,6 +28,7 @@ import { openLocalDataHost } from './local-data-host.ts';
 import { NodeRootSession } from './node-root-session.ts';
 import { mapPayloadError, withFaults } from './payload-errors.ts';
 import { openRemoteDataHost } from './remote-data-host.ts';
+import { fingerprintFolder } from './staging/fingerprint-folder.ts';
 import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
 import { assertRestorable, TarMeter } from './tar-validation.ts';
@@ -229,6 +231,18 @@ export function openPayloads(options: PayloadsOptions): Payloads {
     };
   }
 
+  async function fingerprint(
+    source: PayloadSource,
+    stageOptions: StagePayloadOptions,
+  ): Promise<PayloadFingerprint | null> {
+    const { signal } = stageOptions;
+    const found = await findHostFolder(source, stageOptions)
+      .then((folder) => folder && fingerprintFolder(folder, STAGING_LIMITS.minBytes, signal))
+      .catch(ignoreUnlessStalled);
+    if (signal.aborted) throw toAbortFault(signal);
+    return found;
+  }
+
   async function measure(source: PayloadSource, stageOptions: StagePayloadOptions): Promise<number | null> {
     const folder = await findHostFolder(source, stageOptions).catch(ignoreUnlessStalled);
     return folder && (await measureFolder(folder, stageOptions.signal).catch(ignoreUnlessStalled));
@@ -307,6 +321,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   return {
     read: (source, readOptions) => read(source, readOptions),
     stage,
+    fingerprint,
     measure,
     write: (open, target, writeOptions) => writePayload(targets, open, target, writeOptions),
     findMoveMethod: (location, signal, volume) =>

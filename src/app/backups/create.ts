@@ -9,15 +9,20 @@ import type { BackupResult } from '../../state/records/backup.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 
+interface BackupInput {
+  /** Reads all data, even if it is unchanged. */
+  readonly full?: boolean;
+}
+
 /** Creates an archive of a deployed stack. */
 export async function backUpStack(
   ctx: OperationContext,
-  { stack }: StackInput,
+  { stack, full = false }: StackInput & BackupInput,
   { signal, note, onTransfer, trigger }: Call,
 ): Promise<BackupResult> {
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
-  const result = await backup(ctx, stack, { signal, note, onTransfer, trigger });
+  const result = await backup(ctx, stack, { signal, note, onTransfer, trigger, isFull: full });
   clearBackupFailures(ctx, stack);
   return result;
 }
@@ -25,10 +30,10 @@ export async function backUpStack(
 /** Archives each stack of a group, and stores a group manifest with their dependency graph. */
 export async function backUpGroup(
   ctx: OperationContext,
-  { group }: { readonly group: string },
+  { group, full = false }: { readonly group: string } & BackupInput,
   { signal, note, onTransfer }: Call,
 ): Promise<GroupBackupResult> {
-  const result = await backupGroup(ctx, group, signal, note, onTransfer);
+  const result = await backupGroup(ctx, group, signal, note, { onTransfer, isFull: full });
   for (const { stack } of result.members) clearBackupFailures(ctx, stack);
   return result;
 }

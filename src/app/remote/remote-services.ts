@@ -117,8 +117,12 @@ export async function connectServices(
       logs: ({ stack, phase, action }) => get([...below(stack, 'hooks'), 'log'], { phase, action }),
     },
     backups: {
-      create: ({ stack }, call) =>
-        client.call({ method: 'POST', path: ['cli', ...below(stack, 'backups')] }, call.signal, call.note),
+      create: ({ stack, full }, call) =>
+        client.call(
+          { method: 'POST', path: ['cli', ...below(stack, 'backups')], ...(full && { query: { full } }) },
+          call.signal,
+          call.note,
+        ),
       list: ({ stack, store }) => get(['backups'], { stack, store }),
       coverage: ({ stack }) => get(['backups', 'coverage'], { stack }),
       replicas: () => get(['backups', 'replicas']),

@@ -23,7 +23,7 @@ export async function backupGroup(
   group: string,
   signal: AbortSignal,
   note: (line: string) => void,
-  onTransfer?: BackupOptions['onTransfer'],
+  options: Pick<BackupOptions, 'onTransfer' | 'isFull'> = {},
 ): Promise<GroupBackupResult> {
   const { deps } = ctx;
   const { archives, source, clock, store, state, settings } = deps;
@@ -43,7 +43,7 @@ export async function backupGroup(
     for (const stack of stacks) {
       members.push({
         stack,
-        ...(await backup(ctx, stack, { signal, onTransfer, note: (line) => note(`${stack}: ${line}`) })),
+        ...(await backup(ctx, stack, { ...options, signal, note: (line) => note(`${stack}: ${line}`) })),
       });
       // The group may take hours. Pin the finished members so that a scheduled backup does not prune them meanwhile.
       const progress: GroupBackupProgress = { group, sinceMs, archives: members.map((member) => member.archive) };

@@ -32,6 +32,7 @@ import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
 import { getActiveMove, unquiesceStack } from './quiesce.ts';
 import { readSources, type SourceToRead } from './read-sources.ts';
+import { ReusablePayloads } from './reusable-payloads.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -39,6 +40,8 @@ export interface BackupOptions {
   readonly onTransfer?: TransferListeners['onTransfer'];
   readonly purpose?: 'backup' | 'safety';
   readonly trigger?: string;
+  /** Reads all data, even if it is unchanged since the last backup. */
+  readonly isFull?: boolean;
   /** Set inside another operation that already holds the stack's lease. The backup hooks do not run then. */
   readonly isNested?: boolean;
   /**
@@ -184,7 +187,7 @@ async function writeArchive(
   nodeCtx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
-  { signal, note = () => {}, move, purpose = 'backup', onTransfer }: BackupOptions,
+  { signal, note = () => {}, move, purpose = 'backup', onTransfer, isFull = false }: BackupOptions,
   onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
   const { stack, resolved } = subject;
@@ -215,6 +218,12 @@ async function writeArchive(
     move === undefined
       ? chooseQuiesceModes(subject, settings, captured, deps.store.applied(stack.name))
       : planFullStop(desired);
+  // A restore or a move is about to replace the data, so its archive relies on nothing but a read. A remote store must
+  // opt in, because verifying a blob downloads it, which providers charge for.
+  const reusable =
+    purpose === 'backup' && move === undefined && (settings.reuse ?? !archives.isRemote)
+      ? new ReusablePayloads(deps, archives.own ?? archives.store, stack.name, isFull)
+      : null;
   const writtenDigests: string[] = [];
   try {
     const sources = captured.map(({ source, location, identity, exclude, services }): SourceToRead => {
@@ -229,7 +238,7 @@ async function writeArchive(
         return { ...identity, format: 'tar+zstd', blob, ...(await done) };
       };
       const label = `${identity.kind} ${location.name}`;
-      return { source, label, name: identity.name, exclude, services, plain: restic !== null, store };
+      return { source, label, identity, exclude, services, plain: restic !== null, store };
     });
     const { records, restartFault } = await readSources(ctx, {
       stack: stack.name,
@@ -237,6 +246,7 @@ async function writeArchive(
       payloads,
       sources,
       modes: quiesceModes,
+      reusable,
       move,
       signal,
       note,
@@ -261,6 +271,7 @@ async function writeArchive(
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
+    reusable?.save();
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
     const { partial } = markPartial(manifest);
@@ -278,10 +289,11 @@ async function writeArchive(
     // Cleanup errors must not hide the original failure. The next operation restarts any service that is still
     // quiesced.
     if (move !== undefined) await unquiesceStack(ctx, stack.name, new AbortController().signal, move).catch(() => {});
-    await archives.store.release(writtenDigests).catch(() => {});
     throw error;
   } finally {
     repository?.close();
+    // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
+    await archives.store.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
   }
 }
 

@@ -1,18 +1,22 @@
 // Reads the data of a backup with as little downtime as possible. Data that can be copied while the services run is
 // only updated while they are quiesced, and is stored after they have restarted. Other data is stored meanwhile.
+// Data that is unchanged since the last backup is not read at all.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type {
+  PayloadFingerprint,
   PayloadReading,
   PayloadSource,
   Payloads,
   ReadPayloadOptions,
   StagedPayload,
+  StagePayloadOptions,
 } from '../../ports/payloads.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { ReusablePayload } from '../../state/records/backup.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
@@ -20,13 +24,14 @@ import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
 import { quiesceStack, restartQuiesced } from './quiesce.ts';
+import type { ReusablePayloads } from './reusable-payloads.ts';
 
 export interface SourceToRead {
   readonly source: PayloadSource;
   /** For example `volume data`. */
   readonly label: string;
-  /** The name of the payload in the manifest. */
-  readonly name: string;
+  /** The fields of the payload's record that do not depend on its content. */
+  readonly identity: Omit<PayloadRecord, keyof ReusablePayload['stored']>;
   readonly exclude: readonly string[];
   /** The services that can write to it. */
   readonly services: readonly string[];
@@ -41,6 +46,8 @@ export interface ReadSourcesInput extends TransferListeners {
   readonly payloads: Payloads;
   readonly sources: readonly SourceToRead[];
   readonly modes: ReadonlyMap<string, Quiesce>;
+  /** Null if this backup neither reuses payloads nor offers its own to the next one. */
+  readonly reusable: ReusablePayloads | null;
   /** The ID of a move. The services then stay stopped. */
   readonly move: string | undefined;
   readonly signal: AbortSignal;
@@ -52,74 +59,160 @@ export interface SourcesRead {
   readonly restartFault: Fault | null;
 }
 
+/** A payload that was not copied in advance cannot be reused after all. */
+class ReuseFailed extends Error {}
+
 export const readSources = (ctx: OperationContext, input: ReadSourcesInput): Promise<SourcesRead> =>
-  withTransferMeter(ctx.deps.clock, input, (report) => new SourceReader(ctx, input, report).run());
+  withTransferMeter(ctx.deps.clock, input, async (report) => {
+    const first = new SourceReader(ctx, input, report, true);
+    try {
+      return await first.run();
+    } catch (error) {
+      if (!(error instanceof ReuseFailed)) throw error;
+      // A second short stop costs less than a whole read during the first. Every source is read again, because they
+      // must all be from the same moment.
+      const restartFault = await first.restarting;
+      input.note?.(`${error.message}, so the backup starts over and reads all data`);
+      const read = await new SourceReader(ctx, input, report, false).run();
+      return { ...read, restartFault: read.restartFault ?? restartFault };
+    }
+  });
 
 class SourceReader {
   readonly #ctx: OperationContext;
   readonly #input: ReadSourcesInput;
   readonly #report: ReportBytes;
+  readonly #mayReuse: boolean;
+  readonly #reused = new Map<SourceToRead, ReusablePayload>();
+  /** The fingerprints that were taken before a write barrier, which in turn came before the read. */
+  readonly #fingerprints = new Map<SourceToRead, string>();
   readonly #staged = new Map<SourceToRead, StagedPayload>();
   readonly #expectedBytes = new Map<SourceToRead, number | null>();
   readonly #records = new Map<SourceToRead, PayloadRecord>();
   #running: ReadonlySet<string> = new Set();
+  #hasDowntime = false;
+  /** Resolves to the reason why a service did not come back. */
+  restarting: Promise<Fault | null> = Promise.resolve(null);
 
-  constructor(ctx: OperationContext, input: ReadSourcesInput, report: ReportBytes) {
+  constructor(ctx: OperationContext, input: ReadSourcesInput, report: ReportBytes, mayReuse: boolean) {
     this.#ctx = ctx;
     this.#input = input;
     this.#report = report;
+    this.#mayReuse = mayReuse;
   }
 
   async run(): Promise<SourcesRead> {
     const { stack, project, sources, modes, move, signal, note } = this.#input;
     const started = Promise.withResolvers<void>();
-    let restarting: Promise<Fault | null> = Promise.resolve(null);
     try {
       await this.#prepare();
       try {
         await quiesceStack(this.#ctx, stack, project, modes, signal, move, note);
+        await this.#confirmUnchanged();
         await this.#updateStaged();
-        for (const source of sources) if (!this.#staged.has(source)) await this.#store(source);
+        for (const source of sources)
+          if (!this.#staged.has(source) && !this.#reused.has(source)) await this.#store(source);
       } finally {
         // Use a fresh signal: the services must be restarted even if the backup was cancelled.
         const options = { signal: new AbortController().signal, note, onStarted: started.resolve, cancelWait: signal };
-        if (move === undefined) restarting = restartQuiesced(this.#ctx, stack, options);
-        await Promise.race([started.promise, restarting]);
+        if (move === undefined) this.restarting = restartQuiesced(this.#ctx, stack, options);
+        await Promise.race([started.promise, this.restarting]);
       }
       // The services become healthy meanwhile.
+      for (const [source, payload] of this.#reused) await this.#reuse(source, payload);
       for (const [source, staged] of this.#staged) {
         await this.#store(source);
         await staged.discard();
       }
-      return { records: sources.map((source) => this.#records.get(source)!), restartFault: await restarting };
+      await this.#offerForReuse();
+      return { records: sources.map((source) => this.#records.get(source)!), restartFault: await this.restarting };
     } finally {
-      await Promise.allSettled([restarting, ...this.#staged.values().map((staged) => staged.discard())]);
+      await Promise.allSettled([this.restarting, ...this.#staged.values().map((staged) => staged.discard())]);
     }
   }
 
   /** Does everything that can be done before the services stop. */
   async #prepare(): Promise<void> {
-    const { payloads, sources, modes, move, signal } = this.#input;
+    const { sources, modes, move } = this.#input;
     const running = await this.#listRunningServices();
     this.#running = new Set(running);
-    const hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
-    for (const entry of sources) {
-      const { source, label, exclude } = entry;
-      const options = { signal, exclude, onStall: (detail: string) => this.#warnOfStall(detail) };
-      if (hasDowntime && this.#listLiveWriters(entry).length === 0) {
-        const onProgress = (doneBytes: number, totalBytes: number) =>
-          this.#report(`copying ${label}`, doneBytes, totalBytes);
-        const staged = await payloads
-          .stage?.(source, { ...options, onProgress })
-          .catch((error) => this.#skipStaging(entry, error));
-        if (staged) this.#staged.set(entry, staged);
-      }
-      if (!this.#staged.has(entry))
-        this.#expectedBytes.set(
-          entry,
-          (await payloads.measure?.(source, options)) ?? (await this.#findLastSize(entry)),
-        );
+    this.#hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
+    for (const entry of sources) await this.#prepareSource(entry);
+  }
+
+  async #prepareSource(entry: SourceToRead): Promise<void> {
+    const { payloads, reusable } = this.#input;
+    const { source, label } = entry;
+    const fingerprint = await this.#takeFingerprint(entry);
+    const previous = fingerprint && this.#mayReuse ? await reusable?.retain(fingerprint.digest) : null;
+    if (previous) {
+      this.#reused.set(entry, previous);
+      this.#expectedBytes.set(entry, previous.stored.plainBytes);
+      return;
     }
+    const options = this.#buildScanOptions(entry);
+    if (this.#gainsFromStaging(entry)) {
+      const onProgress = (doneBytes: number, totalBytes: number) =>
+        this.#report(`copying ${label}`, doneBytes, totalBytes);
+      const staged = await payloads
+        .stage?.(source, { ...options, onProgress })
+        .catch((error) => this.#skipStaging(entry, error));
+      if (staged) this.#staged.set(entry, staged);
+    }
+    if (fingerprint && (this.#staged.has(entry) || (await fingerprint.awaitBarrier())))
+      this.#fingerprints.set(entry, fingerprint.digest);
+    if (!this.#staged.has(entry))
+      this.#expectedBytes.set(
+        entry,
+        fingerprint?.sizeBytes ?? (await payloads.measure?.(source, options)) ?? (await this.#findLastSize(entry)),
+      );
+  }
+
+  #gainsFromStaging(entry: SourceToRead): boolean {
+    return this.#hasDowntime && this.#listLiveWriters(entry).length === 0;
+  }
+
+  #buildScanOptions({ exclude }: SourceToRead): StagePayloadOptions {
+    return { signal: this.#input.signal, exclude, onStall: (detail) => this.#warnOfStall(detail) };
+  }
+
+  /** restic gets a snapshot of its own for each archive, so its sources are always read. */
+  async #takeFingerprint(entry: SourceToRead): Promise<PayloadFingerprint | null> {
+    const { payloads, reusable } = this.#input;
+    if (!reusable || entry.plain) return null;
+    return (await payloads.fingerprint?.(entry.source, this.#buildScanOptions(entry))) ?? null;
+  }
+
+  /** Only this scan counts, because a service may write when it stops. */
+  async #confirmUnchanged(): Promise<void> {
+    for (const [entry, { fingerprint }] of this.#reused) {
+      if ((await this.#takeFingerprint(entry))?.digest === fingerprint) continue;
+      if (this.#gainsFromStaging(entry)) throw new ReuseFailed(`${entry.label} changed just before the stop`);
+      this.#reused.delete(entry);
+    }
+  }
+
+  async #reuse(entry: SourceToRead, payload: ReusablePayload): Promise<void> {
+    const { reusable, signal, note } = this.#input;
+    const { label, identity } = entry;
+    const activity = `verifying the last backup of ${label}`;
+    note?.(`${label} is unchanged; verifying its last backup`);
+    const onBytes = (doneBytes: number) => this.#report(activity, doneBytes, payload.stored.blob.sizeBytes);
+    if (!(await reusable?.isIntact(payload, signal, onBytes)))
+      throw new ReuseFailed(`the last backup of ${label} is damaged or unreadable`);
+    this.#setRecord(entry, { ...identity, ...payload.stored }, this.#listLiveWriters(entry), 0);
+  }
+
+  /**
+   * Offers only data that stayed the same across the stop and the restart. A service that writes whenever it stops would
+   * otherwise make every backup start over.
+   */
+  async #offerForReuse(): Promise<void> {
+    const { reusable } = this.#input;
+    for (const payload of this.#reused.values()) reusable?.keep(payload);
+    for (const [entry, fingerprint] of this.#fingerprints)
+      if ((await this.#takeFingerprint(entry))?.digest === fingerprint)
+        reusable?.add(fingerprint, this.#records.get(entry)!);
   }
 
   async #listRunningServices(): Promise<readonly string[]> {
@@ -172,10 +265,11 @@ class SourceReader {
       note?.(
         `warning: ${plural(changed.size, 'file')} of ${label} changed during the read, because ${services.join(', ')} kept running`,
       );
-    this.#records.set(
-      entry,
-      services.length > 0 ? { ...record, live: { services, changedFiles: changed.size } } : record,
-    );
+    this.#setRecord(entry, record, services, changed.size);
+  }
+
+  #setRecord(entry: SourceToRead, record: PayloadRecord, services: readonly string[], changedFiles: number): void {
+    this.#records.set(entry, services.length > 0 ? { ...record, live: { services, changedFiles } } : record);
   }
 
   #listLiveWriters({ services }: SourceToRead): string[] {
@@ -184,7 +278,7 @@ class SourceReader {
   }
 
   /** The size in the last backup is the only cheap estimate for data that this process cannot see. */
-  async #findLastSize({ name }: SourceToRead): Promise<number | null> {
+  async #findLastSize({ identity: { name } }: SourceToRead): Promise<number | null> {
     const { archives, state } = this.#ctx.deps;
     const last = state.stack.lastBackups.get(this.#input.stack);
     const read = archives && last ? await readArchive(archives, last.archive).catch(() => null) : null;

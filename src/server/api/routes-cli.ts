@@ -110,8 +110,9 @@ export const CLI_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/cli/stacks/{id}/backups',
     summary: 'Back up a stack and report the progress. The backup goes on if the client disconnects',
+    query: { full: flag('Read all data, even if it is unchanged since the last backup.') },
     action: 'backup',
     ...PROGRESS,
-    handle: ({ app, stack, call }) => app.backups.create({ stack }, call),
+    handle: ({ app, stack, query: { full }, call }) => app.backups.create({ stack, full }, call),
   }),
 ];

@@ -1,4 +1,5 @@
 // The stored schedules, progress and results of backups and their replication.
+import type { PayloadRecord } from '../../core/archive/payload.ts';
 
 export interface BackupResult {
   /** The archive ID. */
@@ -13,6 +14,18 @@ export interface BackupResult {
 export interface LastBackup extends BackupResult {
   readonly atMs: number;
   readonly durationMs: number;
+}
+
+/** A payload of the last backup. It stands for its volume or folder for as long as that has this fingerprint. */
+export interface ReusablePayload {
+  readonly fingerprint: string;
+  /** The version that read the data. Another one may archive or check it differently. */
+  readonly windlass: string;
+  readonly readAtMs: number;
+  readonly stored: Pick<
+    PayloadRecord,
+    'format' | 'blob' | 'plainDigest' | 'plainBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
+  >;
 }
 
 /** Tracks consecutive failures of a scheduled backup. */

@@ -9,7 +9,7 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
-import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../records/backup.ts';
+import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule } from '../records/backup.ts';
 import type { LastDrill, StoredDrillSchedule } from '../records/drill.ts';
 import type { DecryptedFiles, OverlayRecord, Pin, WritableFiles } from '../records/files.ts';
 import type { BuiltImage, ImageCheck } from '../records/images.ts';
@@ -64,6 +64,9 @@ export function defineStackScope(store: StateStore) {
     backupSchedules: define<StoredBackupSchedule>('backup-schedule/'),
     backupFailures: define<FailingBackup>('backup-failing/'),
     lastBackups: define<LastBackup>('last-backup/'),
+    reusablePayloads: define<readonly ReusablePayload[]>('reusable-payloads/', {
+      clearOn: ['uninstall', 'purge', 'drill-end'],
+    }),
     quiesced: define<readonly QuiescedContainer[]>('quiesced/'),
     /** An older format stored only the move's ID. */
     moveMarkers: define<MoveMarker | string>('moving/'),

@@ -24,6 +24,7 @@ export interface ScannedEntry {
 
 export interface Scan {
   readonly entries: ReadonlyMap<string, ScannedEntry>;
+  readonly device: bigint;
   /** An estimate of the size of the tar. */
   readonly tarBytes: number;
   readonly newestChangeMs: number;
@@ -74,8 +75,8 @@ export async function scanTree(root: string, exclude: readonly string[], signal:
       if (!excluded.some((pattern) => pattern.test(childName))) pending.push(childName);
     }
   }
-  if (entries.size === 0) throw new Fault('PAYLOAD_MISSING', `${root} does not exist`);
-  return { entries, tarBytes, newestChangeMs };
+  if (device === undefined) throw new Fault('PAYLOAD_MISSING', `${root} does not exist`);
+  return { entries, device, tarBytes, newestChangeMs };
 }
 
 function unlessVanished<T>(read: () => T): T | null {

@@ -24,7 +24,7 @@ export interface StagingLimits {
 export const STAGING_LIMITS: StagingLimits = { minBytes: 32 * 1024 * 1024, reserveBytes: 512 * 1024 * 1024 };
 
 /** This is the first call on the folder, so it is the one that blocks if a network file system has lost its server. */
-async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions): Promise<boolean> {
+export async function isReliable(path: string, { stallMs, onStall }: StagedTarOptions): Promise<boolean> {
   const { type } = await withStallTimeout(statfs(path), stallMs, `checking the folder ${path}`, onStall);
   return RELIABLE_FILE_SYSTEMS.has(type >>> 0);
 }

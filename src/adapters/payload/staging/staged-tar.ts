@@ -2,7 +2,6 @@
 // writes every header, so the result is the same stream that it would have written from the stopped folder.
 import { constants, lstatSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { decodeName } from '../../../core/archive/tar-header.ts';
 import { type TarLayout, TarListing } from '../../../core/archive/tar-listing.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -11,13 +10,8 @@ import { buildTarCreateArguments, readTar, TAR_ENVIRONMENT } from '../tar-comman
 import { patchFile, type Range } from './patch-file.ts';
 import { getVersion, type Scan, type ScannedEntry, scanTree, toHostPath } from './scan-tree.ts';
 import { padToBlock, type Spool, type SpooledEntry } from './spool.ts';
+import { awaitWriteBarrier } from './write-barrier.ts';
 
-/**
- * A write within the timestamp tick of the previous one leaves the ctime as it is, and a write that has set the ctime
- * may still be copying its data. Ticks last up to a second.
- */
-const QUIET_MS = 1_100;
-const SYNC_TIMEOUT_MS = 10 * 60_000;
 /** Comparing a smaller file would save less time than the tar process for its header takes. */
 const MIN_PATCHED_BYTES = 8 * 1024 * 1024;
 const READ_BYTES = 1024 * 1024;
@@ -61,13 +55,7 @@ export class StagedTar {
 
   /** Every write is either part of this copy, or gives its file a ctime that differs from the earlier scan. */
   async copy(signal: AbortSignal, onBytes?: (bytes: number) => void): Promise<void> {
-    const { programs, root } = this.#options;
-    await sleep(Math.max(0, Math.min(QUIET_MS, this.#before.newestChangeMs + QUIET_MS - Date.now())), null, { signal });
-    // A write through mmap sets the ctime only if its page is clean, so write all dirty pages back.
-    const args = ['--file-system', root];
-    const env = cleanEnvironment(TAR_ENVIRONMENT);
-    const synced = await programs.run({ program: 'sync', args, cwd: '/', env, signal, deadlineMs: SYNC_TIMEOUT_MS });
-    if (synced.exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `cannot sync its file system: ${synced.stderr}`);
+    await awaitWriteBarrier(this.#options, this.#before.newestChangeMs, signal);
     this.#copied = await this.#spool.appendTar(this.#runTar(null, signal), onBytes);
   }
 

@@ -30,16 +30,18 @@ export const backup: Command = {
       value: 'GROUP',
       help: 'back up each stack of the group, plus a group archive that lists them',
     },
+    full: { type: 'boolean', help: 'read all data, even if it is unchanged since the last backup' },
   },
   drains: true,
   async run({ io, json, flags, args, openApp, openServices, call }) {
     const [stack] = args;
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
+    const full = flags['full'] === true;
     const result =
       group === undefined
-        ? await (await openServices()).backups.create({ stack: stack ?? '' }, withTransferLine(io, call))
-        : await (await openApp()).backups.createGroup({ group }, withTransferLine(io, call));
+        ? await (await openServices()).backups.create({ stack: stack ?? '', full }, withTransferLine(io, call))
+        : await (await openApp()).backups.createGroup({ group, full }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.archive);
     return EXIT.done;

@@ -150,6 +150,12 @@ export const BackupSettings = Type.Object(
       ),
     ),
     drill: Type.Optional(Type.Object({ schedule: Cron }, { ...strict, description: 'the schedule of restore drills' })),
+    reuse: Type.Optional(
+      Type.Boolean({
+        description:
+          'true or false: whether a backup may skip reading data that is unchanged since the last one; default: true unless the archive store is remote',
+      }),
+    ),
     restic: Type.Optional(
       Type.Array(VolumeGlob, {
         maxItems: 100,

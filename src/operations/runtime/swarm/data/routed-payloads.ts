@@ -41,6 +41,7 @@ export function routePayloads(findHolder: FindHolder, holders: readonly Operatio
   return {
     read: (source, options) => forLocation(source).read(source, options),
     stage: async (source, options) => (await forLocation(source).stage?.(source, options)) ?? null,
+    fingerprint: async (source, options) => (await forLocation(source).fingerprint?.(source, options)) ?? null,
     measure: async (source, options) => (await forLocation(source).measure?.(source, options)) ?? null,
     write: async (open, target, options) =>
       forLocation(target).write(open, target.kind === 'volume' ? toSwarmVolume(target) : target, options),

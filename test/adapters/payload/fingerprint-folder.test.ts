@@ -1,0 +1,87 @@
+// The fingerprint of a folder must differ after every change that tar would archive, and only then.
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { fingerprintFolder } from '../../../src/adapters/payload/staging/fingerprint-folder.ts';
+import { type Programs, run, spawnStream } from '../../../src/adapters/process/run.ts';
+
+const { signal } = new AbortController();
+const base = mkdtempSync(join(tmpdir(), 'wlt-fingerprint-'));
+afterAll(() => rmSync(base, { recursive: true }));
+
+const sh = (cwd: string, script: string) => execFileSync('bash', ['-ec', script], { cwd, stdio: 'pipe' });
+/** Flushing the whole file system would make these tests as slow as the busiest disk user. */
+const replaceSync = (program: string): Programs => ({ spawnStream, run: (input) => run({ ...input, program }) });
+
+function createFolder(): string {
+  const root = join(mkdtempSync(join(base, 'case-')), 'data');
+  mkdirSync(root);
+  sh(
+    root,
+    'mkdir dir cache; echo one >a; echo two >dir/b; echo six >dir/c; echo x >cache/x; ln -s a link; ln a ../outside',
+  );
+  return root;
+}
+
+const take = (root: string, { exclude = ['cache'], programs = replaceSync('true'), minBytes = 0 } = {}) =>
+  fingerprintFolder({ programs, root, exclude, displayName: 'the folder', stallMs: 60_000 }, minBytes, signal);
+
+async function isNoticed(change: string): Promise<boolean> {
+  const root = createFolder();
+  const before = (await take(root))!;
+  await before.awaitBarrier();
+  sh(root, change);
+  return (await take(root))!.digest !== before.digest;
+}
+
+describe.concurrent('the fingerprint of a folder', () => {
+  it.for([
+    ['an edit with the same size and mtime', 'touch -r dir/b ../time; echo TWO >dir/b; touch -r ../time dir/b'],
+    ['an edit through a hard link outside', 'touch -r a ../time; echo ONE >../outside; touch -r ../time a'],
+    ['a new mode', 'chmod 600 dir/b'],
+    ['any other write to the inode, as of an owner or an attribute', 'chown "$(id -u)" dir/b'],
+    ['swapped names', 'mv dir/b dir/t; mv dir/c dir/b; mv dir/t dir/c'],
+    ['a deleted file', 'touch -r dir ../time; rm dir/b; touch -r ../time dir'],
+    ['a new link target', 'ln -sfn b link'],
+    ['a copy in place of the folder', 'cd ..; cp -a data copy; mv data old; mv copy data'],
+  ] as const)('differs after %s', async ([, change], { expect }) => {
+    expect(await isNoticed(change)).toBe(true);
+  });
+
+  it('ignores reads and excluded files', async ({ expect }) => {
+    expect(await isNoticed('cat a dir/*; echo y >cache/x; echo y >cache/y')).toBe(false);
+  });
+
+  it('covers the globs that only tar applies', async ({ expect }) => {
+    const root = createFolder();
+    expect((await take(root, { exclude: ['[a]'] }))!.digest).not.toBe((await take(root, { exclude: [] }))!.digest);
+  });
+
+  it('flushes the file system only after the tick of the last change has passed', async ({ expect }) => {
+    const root = createFolder();
+    const calls: unknown[] = [];
+    const programs: Programs = {
+      spawnStream,
+      run(input) {
+        calls.push([input.program, ...input.args, Date.now() - statSync(root).ctimeMs > 1000]);
+        return run({ ...input, program: 'true' });
+      },
+    };
+    expect(await (await take(root, { programs }))!.awaitBarrier()).toBe(true);
+    expect(calls).toEqual([['sync', '--file-system', root, true]]);
+  });
+
+  it('has no barrier if the flush fails', async ({ expect }) => {
+    expect(await (await take(createFolder(), { programs: replaceSync('false') }))!.awaitBarrier()).toBe(false);
+  });
+});
+
+it('gives no fingerprint for little data, on tmpfs, or after the clock was set back', async () => {
+  const root = createFolder();
+  expect([await take(root, { minBytes: 2 ** 20 }), await take('/dev/shm')]).toEqual([null, null]);
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 60_000);
+  onTestFinished(() => now.mockRestore());
+  expect(await take(root)).toBeNull();
+});
