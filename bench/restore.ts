@@ -64,8 +64,8 @@ export async function benchRestore(): Promise<readonly Row[]> {
       rmSync(peerFolder, { recursive: true });
 
       docker('exec', container, 'sh', '-c', 'echo overwritten >/data/mark');
-      const request = ['--archive', archive, '--id', `run-${run}`, '--safety', 'none', '--reason', 'bench', '--yes'];
-      runInClone(fleet, 'request', 'restore', name, ...request);
+      const request = ['--archive', archive, '--id', `run-${run}`, '--safety', 'none', '--reason', 'bench'];
+      runInClone(fleet, 'request', 'restore', name, ...request, '--approve', '--yes');
       flush();
       ours.push(timeWindlass(fleet, 'run', '--once'));
       if (docker('exec', container, 'cat', '/data/mark') !== 'archived')
