@@ -70,6 +70,8 @@ export interface Files {
   materialize(
     input: FilesInput & {
       readonly read: (oid: string) => Promise<Uint8Array>;
+      /** Receives the blobs that are about to be read, in their order. */
+      readonly readAhead?: (oids: readonly string[]) => void;
       readonly writable?: readonly WritablePath[];
       /** The folder that receives a copy of every changed file before it is replaced. */
       readonly saveTo?: string;

@@ -51,7 +51,7 @@ export interface Source {
   /** Throws GIT_TOO_LARGE above `maxBytes`. */
   blob(oid: string, maxBytes: number): Promise<Uint8Array>;
   /** A faster way to read many blobs, in order. It may end early, and `blob` then reads the rest or tells why it cannot. */
-  streamBlobs?(oids: readonly string[], maxBytes: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  streamBlobs?(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> | null;
   /** Returns a raw commit or annotated tag. Throws GIT_OBJECT_MISSING, or GIT_REFUSED for another object type. */
   object(oid: string): Promise<SignedObject>;
   /** Lists the commits that are reachable from `tip` but not from `without`. Throws GIT_TOO_LARGE above `limit`. */

@@ -1,6 +1,6 @@
 // Operations on single entries of an open folder. None of them follows a link.
-import type { BigIntStats } from 'node:fs';
-import { link, lstat, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
+import { type BigIntStats, lstatSync } from 'node:fs';
+import { link, type open, readdir, readlink, rename, rmdir, symlink, unlink } from 'node:fs/promises';
 import { type OpenFolder, PathBlockedError } from './open-folder.ts';
 
 export const STAGED_FILE_NAME = /^\.wl-new-[0-9a-f]{24}$/;
@@ -37,13 +37,9 @@ export async function writeAll(handle: Awaited<ReturnType<typeof open>>, bytes: 
   await handle.sync();
 }
 
+/** The call is synchronous, because it takes microseconds and a deploy makes several for each file. */
 export async function statEntry(folder: OpenFolder, name: string): Promise<BigIntStats | null> {
-  try {
-    return await lstat(folder.entryPath(name), { bigint: true });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw error;
-  }
+  return lstatSync(folder.entryPath(name), { bigint: true, throwIfNoEntry: false }) ?? null;
 }
 
 /** Removes the empty folder that Docker creates in place of a missing bind-mounted file. */

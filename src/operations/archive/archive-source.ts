@@ -105,8 +105,8 @@ export class ArchiveSource implements Required<Source> {
     return bytes;
   }
 
-  streamBlobs(oids: readonly string[], maxBytes: number): ReturnType<Required<Source>['streamBlobs']> {
-    return this.#upstream.streamBlobs?.(oids, maxBytes) ?? [];
+  streamBlobs(oids: readonly string[], maxBytes: number): AsyncGenerator<Uint8Array> | null {
+    return this.#upstream.streamBlobs?.(oids, maxBytes) ?? null;
   }
 
   object(oid: string): Promise<SignedObject> {

@@ -6,6 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 import type { Source } from '../../ports/source.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { withBlobReader } from '../source/blob-reader.ts';
 import type { BlobWriter } from './blob-writer.ts';
 
 /** Each blob costs a few fsyncs or requests, but it is shared exactly as long as its file is unchanged. */
@@ -61,14 +62,14 @@ async function writePacks(source: Source, files: readonly GitFile[], { put }: Bl
     writing = put(pack).then((blob) => packs.push(blob));
     writing.catch(() => {});
   };
-  const oids = files.map(({ oid }) => oid);
-  let index = 0;
   try {
-    for await (const bytes of readBlobs(source, oids)) {
-      const { path, mode } = files[index++]!;
-      const pack = packer.add({ path, mode, bytes });
-      if (pack) await startWriting(pack);
-    }
+    await withBlobReader(source, async ({ readAhead, read }) => {
+      readAhead(files.map(({ oid }) => oid));
+      for (const { path, mode, oid } of files) {
+        const pack = packer.add({ path, mode, bytes: await read(oid) });
+        if (pack) await startWriting(pack);
+      }
+    });
     const last = packer.flush();
     if (last) await startWriting(last);
     await writing;
@@ -77,13 +78,4 @@ async function writePacks(source: Source, files: readonly GitFile[], { put }: Bl
     // The caller releases what was written after a failure, so no write may still be running.
     await writing.catch(() => {});
   }
-}
-
-async function* readBlobs(source: Source, oids: readonly string[]): AsyncGenerator<Uint8Array> {
-  let count = 0;
-  for await (const bytes of source.streamBlobs?.(oids, MAX_PROJECT_FILE_BYTES) ?? []) {
-    count += 1;
-    yield bytes;
-  }
-  for (const oid of oids.slice(count)) yield await source.blob(oid, MAX_PROJECT_FILE_BYTES);
 }

@@ -38,7 +38,10 @@ function restrictSource(source: ReadOnlySource, signal: AbortSignal): Source {
     if (bytes === null || readBytes > MAX_READ_BYTES) throw notPreviewed('the changed stacks are larger than 128 MiB');
     return bytes;
   };
-  return restrict<Source>({ ...source, blob, variant: () => null }, 'it needs the history of the repository');
+  return restrict<Source>(
+    { ...source, blob, streamBlobs: () => null, variant: () => null },
+    'it needs the history of the repository',
+  );
 }
 
 /**

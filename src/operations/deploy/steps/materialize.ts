@@ -12,9 +12,10 @@ import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
+import { getTreeDir } from '../../resolve/paths.ts';
 import { assertDataNotSwitching } from '../../restore/switch/switch-lock.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
+import { withBlobReader } from '../../source/blob-reader.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {
@@ -115,15 +116,17 @@ async function writeFiles(
   const input = await describeFiles(deps, evaluated);
   const writable = await listWritablePaths(evaluated, input.directory, signal);
   store.putWritten(name, recordIntent(input.before, input.files));
-  const written = await files.materialize({
-    ...input,
-    writable,
-    saveTo: getSavedDir(settings.stateDir, name),
-    read: (oid) => source.blob(oid, MAX_PROJECT_FILE_BYTES),
-    onPartialWrite: (placed) => store.putWritten(name, placed),
-    ...(onConflict ? { onConflict } : {}),
-    ...(signal ? { signal } : {}),
-  });
+  const written = await withBlobReader(source, (reader) =>
+    files.materialize({
+      ...input,
+      ...reader,
+      writable,
+      saveTo: getSavedDir(settings.stateDir, name),
+      onPartialWrite: (placed) => store.putWritten(name, placed),
+      ...(onConflict ? { onConflict } : {}),
+      ...(signal ? { signal } : {}),
+    }),
+  );
   store.putWritten(name, written);
   await recordWritableFiles(deps, evaluated);
   await writePlaintext(deps, evaluated.resolved.desired);

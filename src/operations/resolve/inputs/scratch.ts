@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { FileToWrite } from '../../../ports/files.ts';
+import { withBlobReader } from '../../source/blob-reader.ts';
 import { filesToWrite, getProjectPath } from '../paths.ts';
 import type { Resolution } from '../resolution.ts';
 
@@ -27,13 +28,16 @@ export async function fillScratch(resolution: Resolution, root: string): Promise
     contents.set(oid, bytes);
     files.push({ path, mode: '100644', oid });
   }
-  await deps.files.materialize({
-    directory: tree,
-    files,
-    before: {},
-    read: async (oid) => contents.get(oid) ?? tracked.read(oid),
-    ...(signal ? { signal } : {}),
-  });
+  await withBlobReader(deps.source, (reader) =>
+    deps.files.materialize({
+      directory: tree,
+      files,
+      before: {},
+      read: async (oid) => contents.get(oid) ?? tracked.read(oid, reader),
+      readAhead: (oids) => reader.readAhead(oids.filter((oid) => !contents.has(oid))),
+      ...(signal ? { signal } : {}),
+    }),
+  );
   // An app without files of its own has no folder in the repository.
   await deps.files.ensureFolder(project);
   if (tracked.oversized.size > 0)

@@ -5,6 +5,7 @@ import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { dirname, isBelow, resolvePath } from '../../../core/spec/repository-path.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { Source } from '../../../ports/source.ts';
+import type { BlobReader } from '../../source/blob-reader.ts';
 import type { Finding } from '../invalid-stack.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../paths.ts';
 
@@ -38,9 +39,9 @@ export class TrackedFiles {
   }
 
   /** An oversized blob reads as empty. Like an LFS pointer, it is added to `unusable`. */
-  async read(oid: string): Promise<Uint8Array> {
+  async read(oid: string, reader?: BlobReader): Promise<Uint8Array> {
     try {
-      const bytes = await this.#source.blob(oid, MAX_PROJECT_FILE_BYTES);
+      const bytes = await (reader?.read(oid) ?? this.#source.blob(oid, MAX_PROJECT_FILE_BYTES));
       if (bytes.length <= MAX_LFS_POINTER_BYTES && LFS_POINTER.test(new TextDecoder().decode(bytes)))
         this.#markUnusable(oid, 'LFS_POINTER', 'is a Git LFS pointer, and Windlass does not fetch LFS objects');
       return bytes;
