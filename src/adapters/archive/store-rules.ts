@@ -13,6 +13,7 @@ import { markPartial } from '../../core/archive/partial.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 import { forEachConcurrently } from './concurrency.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
@@ -155,7 +156,10 @@ export async function verifyArchive(
   for (const { digest, sizeBytes: expected } of blobs.values())
     try {
       let actualBytes = 0;
-      for await (const chunk of store.readBlob(digest)) actualBytes += chunk.length;
+      for await (const chunk of store.readBlob(digest)) {
+        actualBytes += chunk.length;
+        collectBuffers(chunk.length);
+      }
       sizeBytes += actualBytes;
       if (actualBytes !== expected) problems.push({ digest, kind: 'blob', what: 'damaged' });
     } catch (error) {

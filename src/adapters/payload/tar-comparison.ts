@@ -2,6 +2,7 @@
 import { createCipheriv, generateKeySync } from 'node:crypto';
 import type { ContentHash } from '../../core/archive/content-digest.ts';
 import { TarListing, type TarListingOptions, type TarSummary } from '../../core/archive/tar-listing.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 import type { PayloadTransport } from './transports/transport.ts';
 
 const KEY = generateKeySync('aes', { length: 128 });
@@ -45,6 +46,7 @@ export class TarFingerprinter {
       this.#checksum.update(chunk);
       this.#sizeBytes += chunk.length;
       onBytes?.(this.#sizeBytes);
+      collectBuffers(chunk.length);
       yield chunk;
     }
   }
