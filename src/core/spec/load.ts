@@ -11,6 +11,7 @@ import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
 import { checkFleetNodes } from './load/node-selection.ts';
+import { reuseStack } from './load/reuse-stack.ts';
 import { checkImageSchedule, checkTimezone, resolveSettings } from './load/settings.ts';
 import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
 import { StackReferences } from './load/stack-references.ts';
@@ -47,9 +48,11 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
       ...(previousCopy ? { previousCopy } : {}),
       ...resolveSettings(document?.value ?? null, ctx.fleet?.value ?? null),
     };
-    return project && document?.value?.app === undefined
-      ? buildComposeStack(ctx, declaration, project, settings)
-      : buildAppStack(ctx, apps, declaration, settings);
+    const candidate =
+      project && document?.value?.app === undefined
+        ? buildComposeStack(ctx, declaration, project, settings)
+        : buildAppStack(ctx, apps, declaration, settings);
+    return { ...candidate, stack: candidate.stack && reuseStack(ctx, candidate.stack) };
   });
   ctx.diagnostics.push(...apps.warnAboutUnused(), ...references.warnAboutUnknownMembers());
   ctx.trimCache();

@@ -6,7 +6,7 @@ import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { type ContainerMount, isWithin, listServiceMounts, trimSlashes } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
@@ -25,12 +25,15 @@ export interface ResolvedStack {
 export type StackMounts = readonly (readonly ContainerMount[])[];
 
 const MAX_LINK_HOPS = 40;
-const jobsByStack = new WeakMap<LoadedStack, readonly ContainerJob[]>();
+/** A stack's jobs also depend on its providers, which a commit can change without changing the stack. */
+const jobsByFleet = new WeakMap<LoadedFleet, WeakMap<LoadedStack, readonly ContainerJob[]>>();
 
 export function listContainerJobs({
   stack,
   snapshot,
 }: Pick<ResolvedStack, 'stack' | 'snapshot'>): readonly ContainerJob[] {
+  const jobsByStack = jobsByFleet.get(snapshot.fleet) ?? new WeakMap<LoadedStack, readonly ContainerJob[]>();
+  jobsByFleet.set(snapshot.fleet, jobsByStack);
   const jobs =
     jobsByStack.get(stack) ??
     ([...new Set([...Object.keys(stack.hooks), 'pre_backup'])] as HookPhase[])
