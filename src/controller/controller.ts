@@ -6,7 +6,7 @@ import { getNodeName } from '../core/state/stack-id.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
-import type { Observer } from '../engine/observer.ts';
+import { multiplex, type Observer } from '../engine/observer.ts';
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
@@ -24,6 +24,7 @@ import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
 import { FLEET, FleetStatus } from './fleet-status.ts';
+import { HeadStart } from './head-start.ts';
 import { Nodes } from './nodes.ts';
 import type { Notifier } from './notifications/notifier.ts';
 import { listPassProblems, type PassProblem } from './pass-problems.ts';
@@ -99,6 +100,7 @@ export class Controller {
       this.#stop.abort(this.replaced.reason);
       this.#abort.abort(this.replaced.reason);
     });
+    const headStart = new HeadStart(deps.clock);
     const queue: Queue = new Queue({
       clock: deps.clock,
       concurrency: MAX_IN_FLIGHT,
@@ -107,7 +109,10 @@ export class Controller {
       // A single pass leaves retries to the next pass, or failing stacks could keep it running forever.
       delayMs: (failures, random) => (this.#isSinglePass ? Number.POSITIVE_INFINITY : backoffMs(failures, random)),
       work: (stack, triggers) => runUnderOnly(this.#lease, () => this.#processStack(stack, triggers)),
-      onIdle: (stack) => dependencyGate.release(stack),
+      onIdle: (stack) => {
+        headStart.end(stack);
+        dependencyGate.release(stack);
+      },
       onError: (stack, error) => this.#scope.reporter.logError(stack, String(error)),
     });
     const stop = this.#stop.signal;
@@ -119,6 +124,7 @@ export class Controller {
       ctx,
       revision,
       queue,
+      headStart,
       reporter,
       nodes: { isReachable, hasOutage: (node) => this.#nodes.hasOutage(node) },
       stop,
@@ -134,7 +140,8 @@ export class Controller {
       if (!stop.aborted) void this.#refresh(trigger);
     };
     this.#deploys = deploys;
-    this.#nodes = new Nodes(scope, { fleetStatus, deploys, dependencyGate, progress, refresh });
+    const observeDeploy = (stack: string): Observer => multiplex(headStart.observe(stack), progress?.(stack));
+    this.#nodes = new Nodes(scope, { fleetStatus, deploys, dependencyGate, progress: observeDeploy, refresh });
     this.#source = new SourceReconciler(scope, { fleetStatus, deploys, nodes: this.#nodes });
 
     const signal = AbortSignal.any([stop, scope.abort]);

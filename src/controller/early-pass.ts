@@ -1,5 +1,5 @@
 // Evaluates the few stacks that a commit changes ahead of the resync, so that their deploys do not wait for the fleet.
-// The resync follows in any case, and takes over whenever the other stacks could change the result.
+// The resync follows in any case, and the stacks are left to it whenever the other stacks could change the result.
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import { listAffectedStacks } from '../core/plan/affected-stacks.ts';
@@ -9,56 +9,111 @@ import { filterOutgoing, findClaimConflicts } from '../operations/reconcile/port
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import type { Dispatcher } from './dispatcher.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { NodeScope } from './scope.ts';
 
 /** With more stacks, resolving them takes far longer than the rest of a resync. */
 const MAX_EARLY_STACKS = 32;
 
-/** All nodes ask for the same comparison. */
-const comparisons = new WeakMap<LoadedFleet, { readonly before: WeakRef<LoadedFleet>; readonly names: readonly string[] }>();
+export interface EarlyPassParts {
+  readonly monitor: NodeMonitor;
+  readonly dispatcher: Dispatcher;
+  readonly onEvaluated: () => void;
+}
 
-/** Lists the stacks of the node that may go first. It is empty if the commit concerns none, or too many. */
-export function selectEarlyStacks({ owns }: NodeScope, before: LoadedFleet, after: LoadedFleet): readonly string[] {
-  let comparison = comparisons.get(after);
-  if (comparison?.before.deref() !== before) {
-    comparison = { before: new WeakRef(before), names: listAffectedStacks(before, after) };
-    comparisons.set(after, comparison);
+export class EarlyPass {
+  readonly #scope: NodeScope;
+  readonly #parts: EarlyPassParts;
+  /** The last fleet whose changes have all been evaluated and queued. It is null until the first resync has ended. */
+  #baseline: LoadedFleet | null = null;
+  #startedAt: FleetSnapshot | null = null;
+  #handled: ReadonlySet<string> = new Set();
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(scope: NodeScope, parts: EarlyPassParts) {
+    this.#scope = scope;
+    this.#parts = parts;
   }
-  const names = comparison.names.filter(owns);
-  return names.length <= MAX_EARLY_STACKS ? names : [];
-}
 
-/** Returns null if only a resync can decide about the stacks. Throws if the node cannot be observed. */
-export async function evaluateEarly(
-  scope: NodeScope,
-  monitor: NodeMonitor,
-  snapshot: FleetSnapshot,
-  names: readonly string[],
-): Promise<readonly EvaluatedStack[] | null> {
-  const { deps, ctx, node, abort } = scope;
-  const outgoing = listOutgoingStacks(deps, snapshot.fleet);
-  // Renames and handovers are decided together with the prune.
-  if (filterOutgoing(outgoing, node).pruned.length > 0) return null;
-  const index = assumeEmptyEngine(await monitor.observe(names));
-  if (index.observed.engineFault || index.observed.swarmFault) return null;
-  await stopReplacedCopies(ctx, index, abort);
-  const evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
-  if (!evaluations.every((evaluation) => evaluation.kind === 'evaluated')) return null;
-  return involvesOtherStacks(scope, snapshot, evaluations, index) ? null : evaluations;
-}
+  /** Does nothing unless the snapshot is new. */
+  start(trigger: string): void {
+    const { revision, reporter, headStart, stop, node } = this.#scope;
+    const { snapshot } = revision;
+    if (!snapshot || snapshot === this.#startedAt) return;
+    this.#startedAt = snapshot;
+    this.#handled = new Set();
+    if (!this.#baseline || stop.aborted || !this.#parts.monitor.isReachable) return;
+    const names = listAffectedStacks(this.#baseline, snapshot.fleet, node);
+    if (names.length === 0 || names.length > MAX_EARLY_STACKS) return;
+    const queued = this.#run(snapshot, names, trigger).catch((error: unknown) => {
+      reporter.logInternalError('evaluating the changed stacks', error);
+      return [];
+    });
+    this.#running = queued;
+    headStart.giveToDeploys(queued);
+  }
 
-function involvesOtherStacks(
-  { ctx, owns }: NodeScope,
-  { fleet }: FleetSnapshot,
-  evaluations: readonly EvaluatedStack[],
-  index: ObservedIndex,
-): boolean {
-  const names = new Set(evaluations.map(({ name }) => name));
-  const providers = evaluations.flatMap(({ dependencies }) => dependencies.map(({ stack }) => stack));
-  if (providers.some((provider) => owns(provider) && !names.has(provider))) return true;
-  // The engine does not show the ports and names of a stack that is stopped or not deployed yet.
-  const claimants = ctx.evaluator.listKnownProjects(fleet).map((desired) => ({ name: desired.stack, resolved: { desired } }));
-  const conflicts = findClaimConflicts(claimants, index);
-  return [...names].some((name) => conflicts.has(name));
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+
+  /** Whether the stack has been queued or reported at the newest snapshot. */
+  hasHandled(stack: string): boolean {
+    return this.#startedAt === this.#scope.revision.snapshot && this.#handled.has(stack);
+  }
+
+  /** Call this when a resync has queued the stacks of the snapshot. */
+  setBaseline(snapshot: FleetSnapshot): void {
+    if (!this.#baseline || snapshot === this.#scope.revision.snapshot) this.#baseline = snapshot.fleet;
+  }
+
+  /** Returns the stacks that it has queued. */
+  async #run(snapshot: FleetSnapshot, names: readonly string[], trigger: string): Promise<readonly string[]> {
+    const { revision, queue } = this.#scope;
+    const { monitor, dispatcher, onEvaluated } = this.#parts;
+    const pass = dispatcher.beginPass(snapshot, trigger);
+    const evaluations = await this.#evaluate(snapshot, names).catch((error: unknown) => {
+      monitor.reportUnobservable(error);
+      return null;
+    });
+    if (!evaluations || revision.snapshot !== snapshot || !monitor.isReachable) return [];
+    for (const name of names) {
+      dispatcher.conflicts.delete(name);
+      // A running reconcile reports on an older commit.
+      if (queue.isBusy(name)) queue.hint(name, trigger);
+    }
+    const due = dispatcher.reportIdle(pass, evaluations);
+    dispatcher.queue(pass, due);
+    this.#handled = new Set(names);
+    this.#baseline = snapshot.fleet;
+    onEvaluated();
+    return due.map(({ name }) => name);
+  }
+
+  /** Returns null if only a resync can decide about the stacks. */
+  async #evaluate(snapshot: FleetSnapshot, names: readonly string[]): Promise<readonly EvaluatedStack[] | null> {
+    const { deps, ctx, node, abort } = this.#scope;
+    const outgoing = listOutgoingStacks(deps, snapshot.fleet);
+    // Renames and handovers are decided together with the prune.
+    if (filterOutgoing(outgoing, node).pruned.length > 0) return null;
+    const index = assumeEmptyEngine(await this.#parts.monitor.observe(names));
+    if (index.observed.engineFault || index.observed.swarmFault) return null;
+    await stopReplacedCopies(ctx, index, abort);
+    const evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
+    if (!evaluations.every((evaluation) => evaluation.kind === 'evaluated')) return null;
+    return this.#involvesOtherStacks(snapshot.fleet, evaluations, index) ? null : evaluations;
+  }
+
+  #involvesOtherStacks(fleet: LoadedFleet, evaluations: readonly EvaluatedStack[], index: ObservedIndex): boolean {
+    const { ctx, owns } = this.#scope;
+    const names = evaluations.map(({ name }) => name);
+    const providers = evaluations.flatMap(({ dependencies }) => dependencies.map(({ stack }) => stack));
+    if (providers.some((provider) => owns(provider) && !names.includes(provider))) return true;
+    // The engine does not show the ports and names of a stack that is stopped or not deployed yet.
+    const projects = ctx.evaluator.listKnownProjects(fleet);
+    const claimants = projects.map((desired) => ({ name: desired.stack, resolved: { desired } }));
+    const conflicts = findClaimConflicts(claimants, index);
+    return names.some((name) => conflicts.has(name));
+  }
 }

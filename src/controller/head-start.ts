@@ -1,5 +1,6 @@
 // Pauses the resyncs while a new commit is on its way to the engine, because they share one thread with it.
 import { setImmediate } from 'node:timers/promises';
+import type { Observer } from '../engine/observer.ts';
 import type { Clock } from '../ports/clock.ts';
 import { waitAtMost } from './wait.ts';
 
@@ -10,35 +11,49 @@ const SLICE_SIZE = 32;
 
 export class HeadStart {
   readonly #clock: Clock;
-  readonly #pending = new Set<Promise<unknown>>();
+  readonly #fetches = new Set<Promise<unknown>>();
+  readonly #deploys = new Set<Promise<unknown>>();
   readonly #stacks = new Map<string, () => void>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  giveTo<T>(work: Promise<T>): Promise<T> {
-    const pending = waitAtMost(this.#clock, MAX_HEAD_START_MS, Promise.allSettled([work]));
-    this.#pending.add(pending);
-    void pending.then(() => this.#pending.delete(pending));
-    return work;
+  /** A fetch pauses running resyncs, but does not delay the start of one. */
+  giveToFetch<T>(fetch: Promise<T>): Promise<T> {
+    this.#track(this.#fetches, fetch);
+    return fetch;
   }
 
-  /** Resolves when `end` is called for the stack. */
-  waitForStack(stack: string): Promise<void> {
-    this.end(stack);
-    return new Promise((resolve) => this.#stacks.set(stack, resolve));
+  /** Lasts until the stacks are known, and `end` has been called for each. */
+  giveToDeploys(stacks: Promise<readonly string[]>): void {
+    const waitForEnd = (stack: string): Promise<void> => {
+      this.end(stack);
+      return new Promise((resolve) => this.#stacks.set(stack, resolve));
+    };
+    this.#track(
+      this.#deploys,
+      stacks.then((names) => Promise.all(names.map(waitForEnd))),
+    );
   }
 
-  /** Call this when the stack starts converging, and when its reconcile ends. */
   end(stack: string): void {
     this.#stacks.get(stack)?.();
     this.#stacks.delete(stack);
   }
 
-  /** Does not wait for work that is added meanwhile, so that a series of commits cannot stop a resync. */
-  async wait(): Promise<void> {
-    await Promise.all(this.#pending);
+  /** From the converge step on, a deploy waits for the engine and needs no head start. */
+  observe(stack: string): Observer {
+    return {
+      onStepStart: (_phase, _target, step) => {
+        if (step === 'converge') this.end(stack);
+      },
+    };
+  }
+
+  /** Ignores the deploys that are added meanwhile, so that a series of commits cannot stop a resync. */
+  async waitForDeploys(): Promise<void> {
+    await Promise.all(this.#deploys);
   }
 
   /** Between the slices, other work gets the thread. */
@@ -46,9 +61,15 @@ export class HeadStart {
     for (let start = 0; start < items.length; start += SLICE_SIZE) {
       if (start > 0) {
         await setImmediate();
-        await this.wait();
+        await Promise.all([...this.#fetches, ...this.#deploys]);
       }
       yield items.slice(start, start + SLICE_SIZE);
     }
+  }
+
+  #track(pending: Set<Promise<unknown>>, work: Promise<unknown>): void {
+    const ended = waitAtMost(this.#clock, MAX_HEAD_START_MS, Promise.allSettled([work]));
+    pending.add(ended);
+    void ended.then(() => pending.delete(ended));
   }
 }

@@ -5,17 +5,13 @@ import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import type { Fault } from '../core/fault.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
-import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
-import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
 import type { StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
-import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
-import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
 import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
-import type { RestoreRecord } from '../state/records/restore.ts';
-import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
+import { Dispatcher } from './dispatcher.ts';
+import { EarlyPass } from './early-pass.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { Pruner } from './pruner.ts';
 import type { Recovery } from './recovery.ts';
@@ -35,28 +31,34 @@ export interface ResyncParts {
 export class Resync {
   readonly #scope: NodeScope;
   readonly #parts: ResyncParts;
+  readonly #dispatcher: Dispatcher;
+  readonly #early: EarlyPass;
   #resyncing: Promise<void> | null = null;
   #pendingResync: string | null = null;
   #lastCommit = '';
-  /** The port and name conflicts of the last resync. A conflict between two new stacks only shows in a resync. */
-  readonly #conflicts = new Map<string, Fault>();
 
   constructor(scope: NodeScope, parts: ResyncParts) {
     this.#scope = scope;
     this.#parts = parts;
+    this.#dispatcher = new Dispatcher(scope, parts);
+    this.#early = new EarlyPass(scope, { ...parts, dispatcher: this.#dispatcher });
   }
 
-  /** Calls made during a resync are merged into one more resync. */
+  /** Calls made during a resync are merged into one more resync. The stacks that a commit changed wait for neither. */
   run(trigger: string): Promise<void> {
+    this.#early.start(trigger);
     if (this.#resyncing) {
       this.#pendingResync = trigger;
       return this.#resyncing;
     }
-    const { deps, node, onTiming } = this.#scope;
+    const { deps, node, headStart, onTiming } = this.#scope;
     this.#resyncing = (async () => {
       let nextTrigger: string | null = trigger;
       try {
         while (nextTrigger !== null && !this.#scope.stop.aborted) {
+          await this.#early.idle();
+          await headStart.waitForDeploys();
+          if (this.#scope.stop.aborted) break;
           this.#pendingResync = null;
           const startedAtMs = deps.clock.nowMs();
           await this.#resyncOnce(nextTrigger);
@@ -81,21 +83,19 @@ export class Resync {
   }
 
   findConflict(stack: string): Fault | null {
-    return this.#conflicts.get(stack) ?? null;
+    return this.#dispatcher.conflicts.get(stack) ?? null;
   }
 
   clearConflict(stack: string): void {
-    this.#conflicts.delete(stack);
+    this.#dispatcher.conflicts.delete(stack);
   }
 
   async #resyncOnce(trigger: string): Promise<void> {
-    const { deps, ctx, revision, queue, node } = this.#scope;
+    const { deps, ctx, revision, queue, headStart, node } = this.#scope;
     const { monitor, recovery, pruner, isRecovering, onEvaluated } = this.#parts;
     const { snapshot } = revision;
     if (!snapshot) return;
-    updateRestoreHolds(deps, snapshot);
-    const restoring = listUnfinishedRestores(deps);
-    const mark = queue.mark();
+    const pass = this.#dispatcher.beginPass(snapshot, trigger);
     let evaluations: readonly StackEvaluation[];
     let handovers: readonly Handover[];
     let index: ObservedIndex;
@@ -106,56 +106,40 @@ export class Resync {
       if (!index.observed.engineFault) await stopReplacedCopies(ctx, index, this.#scope.abort);
       await recovery.start();
       const outgoing = listOutgoingStacks(deps, snapshot.fleet);
-      evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing);
+      evaluations = await ctx.revisions.evaluate(names, snapshot, index, outgoing, 'automatic', (all) =>
+        headStart.slice(all),
+      );
       handovers = await findAllHandovers(ctx, evaluations, index, outgoing.pruned);
     } catch (error) {
       monitor.reportUnobservable(error);
       return;
     }
     monitor.reportObservation(index.observed);
+    monitor.trackExternalContainers(evaluations);
+    const { outage } = monitor;
+    const due: StackEvaluation[] = [];
+    for await (const group of headStart.slice(evaluations)) {
+      // The stacks are Unknown now, and the end of the outage starts another resync.
+      if (monitor.outage && !outage) return;
+      const observed = group.filter(
+        ({ kind, name }) => kind === 'invalid' || !monitor.isUnobserved(name, index.observed),
+      );
+      // An early pass may have reported on a newer commit meanwhile.
+      const current = observed.filter(({ name }) => revision.snapshot === snapshot || !this.#early.hasHandled(name));
+      due.push(...this.#dispatcher.reportIdle(pass, current));
+    }
     // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
     if (this.#lastCommit !== snapshot.revision.commit)
-      for (const { name } of evaluations) if (queue.isBusy(name)) queue.hint(name, trigger);
+      for (const { name } of evaluations)
+        if (queue.isBusy(name) && !this.#early.hasHandled(name)) queue.hint(name, trigger);
     this.#lastCommit = snapshot.revision.commit;
-    this.#conflicts.clear();
-    monitor.trackExternalContainers(evaluations);
-    const restored = new Set(
-      restoring.filter(({ id }) => deps.state.request.restores.get(id)?.endedAtMs !== 0).map(({ plan }) => plan.target),
-    );
-    for (const evaluation of evaluations) {
-      if (evaluation.kind !== 'invalid' && monitor.isUnobserved(evaluation.name, index.observed)) continue;
-      // A reconcile or restore that ended meanwhile saw a newer state, whose status must not be overwritten with this one.
-      const isOutdated = queue.hasEndedSince(evaluation.name, mark) || restored.has(evaluation.name);
-      if (isOutdated && evaluation.kind === 'evaluated') queue.hint(evaluation.name, trigger);
-      else this.#queueOrReport(evaluation, restoring, trigger);
-    }
+    this.#dispatcher.conflicts.clear();
+    this.#dispatcher.queue(pass, due);
+    this.#early.setBaseline(snapshot);
     onEvaluated();
     // The newer commit may declare what this one lacks. Its own resync follows.
     if (revision.snapshot !== snapshot) return;
     deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || isRecovering(stack));
     await pruner.prune(snapshot, trigger, handovers, index.observed);
-  }
-
-  #queueOrReport(evaluation: StackEvaluation, restoring: readonly RestoreRecord[], trigger: string): void {
-    const { deps, revision, queue, reporter } = this.#scope;
-    const { name } = evaluation;
-    if (this.#parts.recovery.isRecovering(name)) return;
-    if (queue.isBusy(name)) {
-      // If the declaration changed during the deploy, record this trigger for the stack's next reconcile.
-      if (evaluation.kind === 'evaluated' && this.#parts.deploys.isOutdated(evaluation.stack))
-        queue.hint(name, trigger);
-    } else if (evaluation.kind === 'evaluated') {
-      const facts = collectStackFacts(deps, evaluation, revision.findHold(evaluation.stack, restoring));
-      // Only a reconcile evaluates the restored revision, which may have drifted.
-      const hold = revision.findHold(revision.snapshot?.fleet.stacks.get(name) ?? evaluation.stack, restoring);
-      if ((hold && isRestoredHold(hold)) || (facts.needsWork && !facts.hold)) queue.hint(name, trigger);
-      else reporter.updateStatus(name, evaluation, getIdleOutcome(facts));
-    } else if (evaluation.kind === 'refused' && evaluation.stack === null) {
-      reporter.updateStatus(name, null, getBlockedOutcome(evaluation));
-    } else {
-      const fault = evaluation.kind === 'refused' ? evaluation.fault : null;
-      if (fault?.code === 'PORT_TAKEN' || fault?.code === 'NAME_TAKEN') this.#conflicts.set(name, fault);
-      queue.hint(name, trigger);
-    }
   }
 }

@@ -3,6 +3,7 @@ import type { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { ActiveRevision } from './active-revision.ts';
 import type { WorkTiming } from './activity.ts';
+import type { HeadStart } from './head-start.ts';
 import type { Queue } from './queue.ts';
 import type { Reporter } from './reporter.ts';
 
@@ -21,6 +22,7 @@ export interface ControllerScope {
   readonly ctx: OperationContext;
   readonly revision: ActiveRevision;
   readonly queue: Queue;
+  readonly headStart: HeadStart;
   readonly reporter: Reporter;
   readonly nodes: NodeStates;
   /** Aborted at shutdown: running steps finish, and no new work starts. */

@@ -17,6 +17,9 @@ export interface SourceReconcilerParts {
   readonly nodes: Nodes;
 }
 
+/** Requests and host files are checked after a resync, so a series of pushes must not prolong it forever. */
+const MAX_FETCHES_PER_RESYNC = 10;
+
 export class SourceReconciler {
   readonly requests: RequestRunner;
   readonly #lock = new Mutex();
@@ -24,6 +27,7 @@ export class SourceReconciler {
   readonly #parts: SourceReconcilerParts;
   #fetching: Promise<void> | null = null;
   #fetchAgain = false;
+  #onFetchAgain: (() => void) | null = null;
   #isReachable = false;
   /** Whether the last fetch succeeded and its tip was accepted. */
   #isSourceCurrent = false;
@@ -47,13 +51,13 @@ export class SourceReconciler {
   refresh(trigger: string): Promise<void> {
     if (this.#fetching) {
       this.#fetchAgain = true;
+      this.#onFetchAgain?.();
       return this.#fetching;
     }
     this.#fetching = (async () => {
       try {
         do {
-          this.#fetchAgain = false;
-          await this.#lock.run(() => this.#fetch(trigger)).finally(() => this.#parts.nodes.endWaitForSource());
+          await this.#lock.run(() => this.#fetchAndResync(trigger)).finally(() => this.#parts.nodes.endWaitForSource());
           await this.#parts.nodes.reconcileHostChanges();
           await this.requests.start(trigger);
         } while (this.#fetchAgain && !this.#scope.stop.aborted);
@@ -83,9 +87,28 @@ export class SourceReconciler {
     await this.#fetching;
   }
 
-  async #fetch(trigger: string): Promise<void> {
+  /** A commit that arrives during the resync is fetched at once. */
+  async #fetchAndResync(trigger: string): Promise<void> {
+    const { headStart, stop } = this.#scope;
+    const resyncs: Promise<void>[] = [];
+    for (let fetches = 1; ; fetches++) {
+      this.#fetchAgain = false;
+      if (await headStart.giveToFetch(this.#fetch())) resyncs.push(this.#parts.nodes.resync(trigger));
+      const resynced = Promise.all(resyncs).then(() => 'resynced');
+      const asked = new Promise<void>((resolve) => {
+        this.#onFetchAgain = resolve;
+        if (this.#fetchAgain) resolve();
+      });
+      const mayFetchAgain = resyncs.length > 0 && fetches < MAX_FETCHES_PER_RESYNC;
+      if (!mayFetchAgain || (await Promise.race([resynced, asked])) === 'resynced' || stop.aborted)
+        return void (await resynced);
+    }
+  }
+
+  /** Returns whether the stacks need a resync. */
+  async #fetch(): Promise<boolean> {
     const { deps, revision, queue, stop } = this.#scope;
-    const { fleetStatus, deploys, nodes } = this.#parts;
+    const { fleetStatus, deploys } = this.#parts;
     this.#isSourceCurrent = false;
     let tip: string | null;
     try {
@@ -93,16 +116,16 @@ export class SourceReconciler {
       this.#isReachable = true;
     } catch (error) {
       this.#isReachable = false;
-      if (stop.aborted) return;
+      if (stop.aborted) return false;
       fleetStatus.setSourceError(asFault(error, 'GIT_UNREACHABLE'));
       // After a restart without network access, the mirror still has the last fetched tip.
       tip = revision.snapshot ? null : await deps.source.tip();
-      if (tip === null) return;
+      if (tip === null) return false;
     }
     if (await this.#isActive(tip)) {
       this.#isSourceCurrent = this.#isReachable;
       fleetStatus.setSourceError(null);
-      return;
+      return false;
     }
     const before = revision.snapshot;
     let rejection: Fault | null;
@@ -110,20 +133,17 @@ export class SourceReconciler {
       rejection = await this.#acceptOrReject(tip);
     } catch (error) {
       fleetStatus.setSourceError(asFault(error, 'GIT_OBJECT_MISSING'));
-      return;
+      return false;
     }
-    if (rejection && before) {
-      // The resync updates the Verified condition of each stack.
-      if (rejection.code === 'NOT_VERIFIED') await nodes.resync(trigger);
-      return;
-    }
-    if (!revision.snapshot) return;
+    // The resync updates the Verified condition of each stack.
+    if (rejection && before) return rejection.code === 'NOT_VERIFIED';
+    if (!revision.snapshot) return false;
     this.#isSourceCurrent = this.#isReachable && rejection === null;
     // Accepting the mirror's old tip does not end an outage of the source.
     if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
-    await nodes.resync(trigger);
+    return true;
   }
 
   /** Whether the tip is already in effect and need not be read again. */

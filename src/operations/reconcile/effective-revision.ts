@@ -10,7 +10,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
 import { listActiveHolds, selectActiveHold } from './active-holds.ts';
 import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
-import type { StackEvaluator } from './evaluator.ts';
+import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
@@ -54,6 +54,7 @@ export class EffectiveRevisions {
     index: ObservedIndex,
     outgoing?: OutgoingStacks,
     updates: NonNullable<ImageOptions['updates']> = 'automatic',
+    slice?: Slicer,
   ): Promise<readonly StackEvaluation[]> {
     const syntheticCommits = new Map(
       listRequestStacks(this.#deps, snapshot.fleet).map((applied) => [applied.stack, applied.revision]),
@@ -65,6 +66,7 @@ export class EffectiveRevisions {
       outgoing,
       (stack) => this.#isAbsent(stack),
       { updates },
+      slice,
     );
     const requestStacks = names.flatMap((name) => {
       const commit = syntheticCommits.get(name);

@@ -14,7 +14,7 @@ import {
   mayDependOnOthers,
 } from '../../core/plan/dependencies.ts';
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
@@ -49,6 +49,9 @@ import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-sta
 import { assertSameRuntime, checkRuntimeData } from './runtime-change.ts';
 import { checkStrandedData } from './stranded-data.ts';
 
+/** Divides the stacks into groups that are evaluated one after another. It can let other work run between them. */
+export type Slicer = (names: readonly string[]) => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+
 export class StackEvaluator {
   readonly #deps: Dependencies;
   readonly #resolver: Resolver;
@@ -75,15 +78,17 @@ export class StackEvaluator {
     fleetOutgoing: OutgoingStacks = NO_OUTGOING_STACKS,
     isAbsent: (stack: LoadedStack) => boolean = () => false,
     imageOptions: ImageOptions = {},
+    slice: Slicer = (all) => [all],
   ): Promise<readonly StackEvaluation[]> {
     const hasSwarmStack = names.some((name) => snapshot.fleet.stacks.get(name)?.runtime === 'swarm');
     const index = assumeEmptyEngine(hasSwarmStack ? await this.#node.observer.includeSwarm(observation) : observation);
     const outgoing = filterOutgoing(fleetOutgoing, this.#node.name);
-    const evaluations = this.#addInferredDependencies(
-      await Promise.all(names.map((name) => this.evaluateStack(name, snapshot, index, imageOptions))),
-      snapshot,
-      index,
-    );
+    const results: StackEvaluation[] = [];
+    for await (const group of slice(names))
+      results.push(
+        ...(await Promise.all(group.map((name) => this.evaluateStack(name, snapshot, index, imageOptions)))),
+      );
+    const evaluations = this.#addInferredDependencies(results, snapshot, index);
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
     const kept = [
       ...[...renames.values()].flatMap(listKeptStacks),
@@ -179,13 +184,17 @@ export class StackEvaluator {
     const evaluated = results.filter((result) => result.kind === 'evaluated');
     for (const { stack, resolved } of evaluated) this.#projects.set(stack, resolved.desired);
     if (!evaluated.some(({ resolved }) => mayDependOnOthers(resolved.desired, index))) return results;
-    const projects = listStacksOnNode(fleet, this.#node.name).flatMap((stack) => this.#projects.get(stack) ?? []);
-    const inferred = inferDependencies(fleet.stacks, projects, index);
+    const inferred = inferDependencies(fleet.stacks, this.listKnownProjects(fleet), index);
     return results.map((result) =>
       result.kind === 'evaluated'
         ? { ...result, dependencies: [...result.dependencies, ...(inferred.get(result.name) ?? [])] }
         : result,
     );
+  }
+
+  /** The last desired state of each stack of this node that was evaluated at its declaration in `fleet`. */
+  listKnownProjects(fleet: LoadedFleet): readonly Desired[] {
+    return listStacksOnNode(fleet, this.#node.name).flatMap((stack) => this.#projects.get(stack) ?? []);
   }
 
   /** Only a deploy writes files, so a stack that is in sync is not inspected. */
