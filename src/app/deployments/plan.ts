@@ -25,7 +25,7 @@ import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
 import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
-import { planNodes } from './plan-nodes.ts';
+import { connectEarly, planNodes } from './plan-nodes.ts';
 import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
@@ -82,6 +82,8 @@ export async function createPlan(
     acceptedOnly = false,
   }: PlanOptions = {},
 ): Promise<PlanView> {
+  const isSelected = (name: string): boolean => node === undefined || getNodeName(name) === node;
+  connectEarly(ctx, (name) => isSelected(name) && (stacks.length === 0 || stacks.includes(name)));
   const snapshot = await fetchFleet(ctx);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
   // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
@@ -90,7 +92,6 @@ export async function createPlan(
   for (const name of stacks)
     if (!declared.includes(name)) throw rejection ?? createUnknownStackFault(ctx, name, snapshot);
   if (node !== undefined) assertNodeKnown(ctx, node, declared, stacks);
-  const isSelected = (name: string): boolean => node === undefined || getNodeName(name) === node;
   const inventory = listInventory(ctx.deps);
   const fleetPrunePlan = planPrune(snapshot.fleet, stacks.length > 0 ? [] : inventory, ctx.deps.settings.pruneLimit);
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);

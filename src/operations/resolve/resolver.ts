@@ -4,6 +4,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Model } from '../../core/state/desired.ts';
+import type { Placement } from '../../core/state/placement.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { recordCreated } from '../runtime/created-records.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -35,11 +36,23 @@ export class Resolver {
   #running = 0;
   readonly #waiting: (() => void)[] = [];
   #composeVersion = '';
+  // All stacks of a plan start to resolve at once, and each would ask the same.
+  readonly #checkEngine = sharePending(() => this.#deps.engine.info());
+  readonly #readComposeVersion = sharePending(() => this.#deps.engine.composeVersion());
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
     this.hostWatch = new HostWatch(deps.hostFiles);
     this.#cache = new ResolveCache(deps);
+  }
+
+  /** Throws if Compose or the stack's engine is unusable. `resolve` calls this, and only the first success takes time. */
+  async checkRequirements(stack: string, runtime: Placement['runtime']): Promise<void> {
+    if (this.#composeVersion !== '') return;
+    // The stack of another node needs only Compose, so it can be validated on a host without an engine. A Swarm stack
+    // may use another manager.
+    if (runtime !== 'swarm' && isOnOwnNode(this.#deps, stack)) await this.#checkEngine();
+    this.#composeVersion = await this.#readComposeVersion();
   }
 
   /** Throws InvalidStack for an error in the declaration, and Fault when something else fails. */
@@ -49,12 +62,7 @@ export class Resolver {
     signal?: AbortSignal,
     { mint = false, closed = false, allowBlocked = false, generation }: ResolveOptions = {},
   ): Promise<Resolved> {
-    if (this.#composeVersion === '') {
-      // An unreachable or unsupported engine is reported before any stack is resolved for it. The stack of another node
-      // needs only Compose, so it can be validated on a host without an engine. A Swarm stack may use another manager.
-      if (stack.runtime !== 'swarm' && isOnOwnNode(this.#deps, stack.name)) await this.#deps.engine.info();
-      this.#composeVersion = await this.#deps.engine.composeVersion(signal);
-    }
+    await this.checkRequirements(stack.name, stack.runtime);
     const secretUse = closed ? 'closed' : mint ? 'mint' : 'open';
     const request: ResolveRequest = {
       stack,
@@ -135,4 +143,15 @@ export class Resolver {
       this.#waiting.shift()?.();
     }
   }
+}
+
+/** Returns a function whose callers join the call that is in progress. No result is kept, so a failure is tried again. */
+function sharePending<Result>(call: () => Promise<Result>): () => Promise<Result> {
+  let pending: Promise<Result> | null = null;
+  return () => {
+    pending ??= call().finally(() => {
+      pending = null;
+    });
+    return pending;
+  };
 }
