@@ -1,21 +1,23 @@
 // Bundles programs of this project. A start from separate files spends most of its time loading a thousand modules.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
+import { precompileValidators } from './bundle/precompile-validators.mjs';
+import { requireBuiltins } from './bundle/require-builtins.mjs';
 import { root } from './set-up.mjs';
 
 /**
  * The libraries that almost every command loads, and that consist of many files. The others are loaded from
  * node_modules, where users can update them.
  */
-const INLINED = ['typebox', 'yaml', 'ajv', 'execa', 'diff'];
+const INLINED = ['typebox', 'yaml', 'ajv', 'execa', 'diff', 'isomorphic-git'];
 
-/** An import of node:http reads all its exports, and one of them loads Node's WebSocket client. `require` does not. */
-const requireHttp = {
-  name: 'require-http',
-  enforce: 'pre',
-  resolveId: (id) => (id === 'node:http' ? '\0http.cjs' : null),
-  load: (id) => (id === '\0http.cjs' ? "module.exports = process.getBuiltinModule('node:http');" : null),
-};
+/** Each file costs a millisecond to load, so these modules and all that they import become one chunk each. */
+const CHUNKS = [
+  // `--version` needs only this one.
+  { name: 'package', test: /\/src\/bootstrap\/package-files\.ts$/, priority: 3 },
+  { name: 'cli', test: /\/src\/(cli\/(cli|io)|bootstrap\/open-app)\.ts$/, priority: 2 },
+  { name: 'app', test: /\/src\/(app\/app|bootstrap\/dependencies)\.ts$/, priority: 1 },
+];
 
 /** Writes `entries` and their chunks to `folder`, with the licences of the libraries that they contain. */
 export async function bundleProgram(entries, folder) {
@@ -26,16 +28,22 @@ export async function bundleProgram(entries, folder) {
     configFile: false,
     publicDir: false,
     logLevel: 'error',
-    plugins: [requireHttp],
+    plugins: [precompileValidators, requireBuiltins],
     build: {
       ssr: true,
+      ssrEmitAssets: true,
       outDir: folder,
       minify: false,
       target: 'node24',
       license: { fileName: 'LICENSES.md' },
       rolldownOptions: {
         input: entries,
-        output: { entryFileNames: '[name].mjs', chunkFileNames: '[name]-[hash].mjs', comments: false },
+        output: {
+          entryFileNames: '[name].mjs',
+          chunkFileNames: '[name]-[hash].mjs',
+          comments: false,
+          codeSplitting: { groups: CHUNKS },
+        },
       },
     },
     ssr: {

@@ -168,10 +168,13 @@ describe('source layout', () => {
     for (const file of FILES.filter((path) => getModule(path) === 'core')) {
       // OpenPGP.js has only an asynchronous API.
       const asynchronous = /\/openpgp[\w-]*\.ts$/.test(file);
+      // Only `require` can load the template engine on first use without making the loader asynchronous.
+      const allowedLine =
+        inSrc(file) === 'core/render/app/template.ts' && "import { createRequire } from 'node:module';";
       TEXTS.get(file)!
         .split('\n')
         .forEach((line, index) => {
-          if (/^\s*(\/\/|\*|\/\*)/.test(line)) return;
+          if (/^\s*(\/\/|\*|\/\*)/.test(line) || line === allowedLine) return;
           for (const [pattern, what] of forbidden)
             if (pattern.test(line) && !(asynchronous && what === 'await'))
               violations.push(`src/${inSrc(file)}:${index + 1} uses ${what}`);

@@ -7,10 +7,17 @@ export const oneLine = (text: string): string =>
     .replace(/[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]+/g, ' ')
     .trim();
 
-const graphemes = new Intl.Segmenter('en', { granularity: 'grapheme' });
 const invisible = /^[\p{Mark}\p{Default_Ignorable_Code_Point}]+$/u;
 const wide =
   /^(?:\p{Emoji_Presentation}|.\ufe0f|[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}])/u;
+
+let segmenter: Intl.Segmenter | undefined;
+
+/** Creating the segmenter takes 10 ms, and most output is ASCII and does not need it. */
+function splitGraphemes(text: string): Intl.Segments {
+  segmenter ??= new Intl.Segmenter('en', { granularity: 'grapheme' });
+  return segmenter.segment(text);
+}
 
 const measureGrapheme = (grapheme: string): number => (invisible.test(grapheme) ? 0 : wide.test(grapheme) ? 2 : 1);
 
@@ -18,7 +25,7 @@ const measureGrapheme = (grapheme: string): number => (invisible.test(grapheme) 
 export function columnsOf(text: string): number {
   if (/^[\x20-\x7e]*$/.test(text)) return text.length;
   let columns = 0;
-  for (const { segment } of graphemes.segment(text)) columns += measureGrapheme(segment);
+  for (const { segment } of splitGraphemes(text)) columns += measureGrapheme(segment);
   return columns;
 }
 
@@ -27,7 +34,7 @@ export function cut(text: string, width: number): string {
   if (columnsOf(text) <= width) return text;
   let kept = '';
   let columns = 0;
-  for (const { segment } of graphemes.segment(text)) {
+  for (const { segment } of splitGraphemes(text)) {
     columns += measureGrapheme(segment);
     if (columns > width - 1) break;
     kept += segment;

@@ -1,7 +1,6 @@
 // Watches the ref files of a local repository. A change only triggers a fetch, which finds out what was pushed.
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { watch } from 'chokidar';
 
 /** Merges a burst of file events into one fetch, without adding noticeable latency to a deploy. */
 const DEBOUNCE_MS = 25;
@@ -21,6 +20,7 @@ export function findGitDirectory(path: string): string | null {
 
 /** Resolves, once the watch is active, to a function that stops it. */
 export async function watchPushes(gitDir: string, onPush: () => void): Promise<() => Promise<void>> {
+  const { watch } = await import('chokidar');
   const watcher = watch(
     [
       join(gitDir, 'refs', 'heads'),

@@ -1,5 +1,11 @@
 // Renders Jinja templates in a sandbox: no host access, undefined names are errors, and work and output are limited.
-import { Environment } from 'minijinja-js';
+import { createRequire } from 'node:module';
+
+let library: typeof import('minijinja-js') | undefined;
+
+/** Loading compiles WebAssembly, which a fleet without templates should not wait for. */
+const loadMinijinja = (): NonNullable<typeof library> =>
+  (library ??= createRequire(import.meta.url)('minijinja-js') as NonNullable<typeof library>);
 
 /** The instruction limit of the template engine. A large Compose template needs a few thousand. */
 const FUEL = 200_000;
@@ -16,7 +22,7 @@ export function renderTemplate(template: string, context: Readonly<Record<string
   if (Buffer.byteLength(template) > MAX_TEMPLATE_BYTES)
     return { error: `the template is larger than ${MAX_TEMPLATE_BYTES} bytes`, line: 0 };
   // A new environment per call shares no state, and is never reused after a panic.
-  const environment = new Environment();
+  const environment = new (loadMinijinja().Environment)();
   environment.undefinedBehavior = 'strict';
   environment.fuel = FUEL;
   environment.keepTrailingNewline = true;

@@ -8,6 +8,7 @@ import { checkRuntimeRefPath, parseMint, parseRef, RUNTIME_SCHEMES, SECRET_SCHEM
 import { didYouMean, formatNameList } from '../suggest.ts';
 import { type Parsed, type Path, parseDocument } from '../yaml.ts';
 import { describeValue, formatShortValue } from './format-value.ts';
+import { isKnownValid } from './precompiled.ts';
 import { describeSchemaError, reduceAnyOfErrors } from './schema-errors.ts';
 import { compileValidator } from './validator.ts';
 
@@ -32,6 +33,18 @@ function getValidator(kind: Kind): ValidateFunction {
     compiled.set(kind, validator);
   }
   return validator;
+}
+
+function checkSchema(kind: Kind, parsed: Parsed): Diagnostic[] {
+  if (isKnownValid(kind, parsed.value)) return [];
+  const validate = getValidator(kind);
+  if (validate(parsed.value)) return [];
+  const errors = (validate.errors ?? []).slice(0, 2_000);
+  // An invalid key is reported once, through its `propertyNames` error.
+  const relevant = errors.filter((error) => error.propertyName === undefined);
+  return reduceAnyOfErrors(relevant)
+    .slice(0, MAX_ERRORS)
+    .map((error) => describeSchemaError(error, parsed));
 }
 
 /** Calls `visit` for every string of a document, with its path. */
@@ -145,18 +158,7 @@ export function checkText<K extends Kind>(kind: K, file: string, text: string): 
   // The schema does not apply to another kind or version, so further errors would be noise.
   if (headerErrors.length > 0)
     return { value: null, raw: parsed.value, place, diagnostics: sortDiagnostics(headerErrors) };
-  const problems: Diagnostic[] = [];
-  const validate = getValidator(kind);
-  if (!validate(parsed.value)) {
-    const errors = (validate.errors ?? []).slice(0, 2_000);
-    // An invalid key is reported once, through its `propertyNames` error.
-    const relevant = errors.filter((error) => error.propertyName === undefined);
-    problems.push(
-      ...reduceAnyOfErrors(relevant)
-        .slice(0, MAX_ERRORS)
-        .map((error) => describeSchemaError(error, parsed)),
-    );
-  }
+  const problems = checkSchema(kind, parsed);
   const refErrors = checkRefs(parsed);
   // A reference error is more specific than a schema error at the same position, and replaces it.
   const refPlaces = new Set(refErrors.map((diagnostic) => JSON.stringify(diagnostic.place)));

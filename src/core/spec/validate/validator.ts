@@ -1,8 +1,7 @@
 // Compiles schemas with ajv, tuned for short-lived processes that may validate only one document.
 import { Ajv2020, type AnySchema, type Options, type ValidateFunction } from 'ajv/dist/2020.js';
 
-/** Throws for a keyword that ajv does not know. */
-export function compileValidator(schema: AnySchema, options: Options = {}): ValidateFunction {
+export function createAjv(options: Options = {}): Ajv2020 {
   return new Ajv2020({
     strict: true,
     strictRequired: false,
@@ -12,5 +11,9 @@ export function compileValidator(schema: AnySchema, options: Options = {}): Vali
     validateSchema: false,
     code: { optimize: false },
     ...options,
-  }).compile(schema);
+  });
 }
+
+/** Throws for a keyword that ajv does not know. */
+export const compileValidator = (schema: AnySchema, options: Options = {}): ValidateFunction =>
+  createAjv(options).compile(schema);
