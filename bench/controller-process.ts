@@ -1,5 +1,6 @@
 // Runs a controller on simulated engines until every stack is Ready, resyncs it, and prints its cost as one JSON line.
-//   controller-process FLEET-DIRECTORY STACKS NODE…
+//   controller-process FLEET-DIRECTORY STACKS real|simulated NODE…
+// The third argument selects the project folders.
 // The engines are saved at the end, so a second run on the same directory is a restart.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +15,7 @@ import type { NodeConnection } from '../src/ports/node-connection.ts';
 import { openSimContainerEngine } from '../test/sim/docker/container-engine.ts';
 import type { SimEngine } from '../test/sim/docker/engine-state.ts';
 import { SimWorld, testImages } from '../test/sim/docker/world.ts';
+import { createMemoryFiles } from './memory-files.ts';
 import { median } from './rig.ts';
 
 export interface Cost {
@@ -34,7 +36,9 @@ const RESYNCS = 3;
 const POLL_MS = 20;
 const NEVER_MS = 24 * 3_600_000;
 
-const [directory = '', stacks = '', ...nodes] = process.argv.slice(2);
+const [directory = '', stacks = '', folders = '', ...nodes] = process.argv.slice(2);
+
+const memory = folders === 'simulated' ? createMemoryFiles() : null;
 
 function readCost(since: Cost = { wallMs: 0, cpuMs: 0 }): Cost {
   const { user, system } = process.cpuUsage();
@@ -54,6 +58,7 @@ function openNode(node: string, world: SimWorld): NodePorts {
   const engine = openSimContainerEngine(world);
   return {
     ...(opened.nodePorts?.get(LOCAL_NODE) as NodePorts),
+    ...(memory && { files: memory.files }),
     engine: {
       ...engine,
       // A real listing is parsed from JSON, and shares no memory with the engine or with other listings.
@@ -77,7 +82,7 @@ const opened = await openDependencies({
   settleSamples: 2,
 });
 const worlds = new Map(
-  [...new Set([LOCAL_NODE, ...nodes])].map((node) => [node, new SimWorld({ clock: opened.clock, seed: node })]),
+  [...new Set([LOCAL_NODE, ...nodes])].map((node) => [node, new SimWorld({ clock: opened.clock, seed: node, ...(memory && { readFile: memory.readFile }) })]),
 );
 const nodePorts = new Map([...worlds].map(([node, world]) => [node, openNode(node, world)]));
 const resyncing = new Set(nodePorts.keys());

@@ -60,6 +60,21 @@ export function indexObserved(reported: Observed): ObservedIndex {
   };
 }
 
+/** Replaces the containers of one project, and shares everything else with `index`. */
+export function replaceProject(
+  index: ObservedIndex,
+  project: string,
+  reported: readonly ObservedContainer[],
+): ObservedIndex {
+  const own = reported.map(disownIfExternal).filter((container) => container.project === project);
+  const others = index.observed.containers.filter((container) => container.project !== project);
+  return {
+    ...index,
+    observed: { ...index.observed, containers: others.concat(own) },
+    containers: new Map(index.containers).set(project, own),
+  };
+}
+
 /** Finds a local image by tag, digest or ID. */
 export function findObservedImage(index: ObservedIndex, reference: string): ObservedImage | undefined {
   return (

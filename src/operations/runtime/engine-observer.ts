@@ -1,10 +1,12 @@
 // Merges concurrent observations of the engine into one. A caller never gets an observation that started before its
 // call.
 
-import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import { indexObserved, type ObservedIndex, replaceProject } from '../../core/diff/observed-index.ts';
 import { assumeEmptyEngine, findObservationFault, indexSwarmOnly } from '../../core/diff/partial-observation.ts';
+import { shareUnchanged } from '../../core/diff/share-observed.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
+import type { Observed } from '../../core/state/observed.ts';
 import type { Placement } from '../../core/state/placement.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { ObservedSwarm } from '../../core/swarm/objects.ts';
@@ -24,6 +26,7 @@ export class EngineObserver {
   readonly #swarm: SwarmObserver;
   /** The observation that has not started yet. Later callers join it. */
   #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
+  #last: Observed | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
   constructor({ engine, swarm, clock }: Pick<Dependencies, 'engine' | 'swarm' | 'clock'>, usesSwarm: () => boolean) {
@@ -58,11 +61,8 @@ export class EngineObserver {
    * Reads only one project's containers, and takes everything else from `before`. Its cost does not grow with the
    * fleet, but the result is current only for that project's health.
    */
-  async refreshProject({ observed }: ObservedIndex, project: string): Promise<ObservedIndex> {
-    const current = await this.#engine.observeProject(project);
-    const ids = new Set(current.map(({ id }) => id));
-    const others = observed.containers.filter((container) => container.project !== project && !ids.has(container.id));
-    return indexObserved({ ...observed, containers: [...others, ...current] });
+  async refreshProject(before: ObservedIndex, project: string): Promise<ObservedIndex> {
+    return replaceProject(before, project, await this.#engine.observeProject(project));
   }
 
   /** Observes the node for one stack, and throws unless its half of the node was read. The other half may look empty. */
@@ -84,7 +84,9 @@ export class EngineObserver {
   async #observeBoth(inspect: InspectScope): Promise<ObservedIndex> {
     const cluster = this.usesSwarm() ? this.#swarm.tryObserve() : null;
     try {
-      const observed = await this.#engine.observe({ inspect });
+      const current = await this.#engine.observe({ inspect });
+      const observed = this.#last ? shareUnchanged(this.#last, current) : current;
+      this.#last = observed;
       return indexObserved({ ...observed, ...(await cluster) });
     } catch (error) {
       const isOutage = error instanceof Fault && (isEngineUnavailable(error.code) || error.code === 'ENGINE_TIMEOUT');
