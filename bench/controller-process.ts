@@ -82,7 +82,10 @@ const opened = await openDependencies({
   settleSamples: 2,
 });
 const worlds = new Map(
-  [...new Set([LOCAL_NODE, ...nodes])].map((node) => [node, new SimWorld({ clock: opened.clock, seed: node, ...(memory && { readFile: memory.readFile }) })]),
+  [...new Set([LOCAL_NODE, ...nodes])].map((node) => [
+    node,
+    new SimWorld({ clock: opened.clock, seed: node, ...(memory && { readFile: memory.readFile }) }),
+  ]),
 );
 const nodePorts = new Map([...worlds].map(([node, world]) => [node, openNode(node, world)]));
 const resyncing = new Set(nodePorts.keys());

@@ -14,6 +14,7 @@ import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
+import { benchScale } from './scale.ts';
 import { benchSwarm } from './swarm.ts';
 import { benchVersion } from './version.ts';
 
@@ -21,8 +22,8 @@ const { values } = parseArgs({
   options: { only: { type: 'string' }, stacks: { type: 'string' }, json: { type: 'boolean', default: false } },
 });
 const stacks = values.stacks === undefined ? undefined : Number(values.stacks);
-if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks <= 5_000)) {
-  process.stderr.write('bench: --stacks must be an integer from 1 to 5000\n');
+if (stacks !== undefined && !(Number.isInteger(stacks) && stacks >= 1 && stacks <= 10_000)) {
+  process.stderr.write('bench: --stacks must be an integer from 1 to 10000\n');
   process.exit(3);
 }
 
@@ -37,6 +38,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   nodes: () => benchNodes(),
   swarm: () => benchSwarm(stacks ?? 20),
   memory: () => benchMemory(stacks ?? 1_000),
+  scale: () => benchScale(stacks ?? 10_000),
   dashboard: () => benchDashboard(stacks ?? 1_000),
   backup: () => benchBackup(),
   restore: () => benchRestore(),
