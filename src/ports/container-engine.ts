@@ -30,6 +30,8 @@ export interface ResolveInput {
   readonly envFiles?: readonly string[];
   /** Variables for interpolation; the process environment is never passed on. */
   readonly environment: Readonly<Record<string, string>>;
+  /** The content of every Compose and env file that Compose will read, if known. It only allows a faster run. */
+  readonly sourceTexts?: readonly string[] | undefined;
   /** Called for each variable without a value or default, which Compose replaces with an empty string. */
   readonly onUnset?: (variable: string) => void;
   readonly signal?: AbortSignal;

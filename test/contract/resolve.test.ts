@@ -207,6 +207,12 @@ describe('host env files', () => {
     expect((await resolve()).hostFiles).toHaveLength(6);
   });
 
+  it('never see a setting of the Compose process', async () => {
+    writeHost({ 'shop/a.env': `A=\${GOGC:-unset}` });
+    sim.source.push(app('env_file: a.env'));
+    expect(await environmentOf()).toEqual({ A: 'unset' });
+  });
+
   it('in envFiles replace .env and supply secrets to `up`', async () => {
     writeHost({ 'shop/a.env': 'A=1\nB=1', '../allowed/b.env': "B=2\nS='x$y'", 'shop/.env': 'C=3' });
     sim.source.push({

@@ -125,7 +125,8 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
     async resolve(input) {
       assertComposeConfined(input, findTree(input.directory));
-      return engine.resolve({ ...input, signal });
+      // The faster run needs more memory than the limits of a preview allow for.
+      return engine.resolve({ ...input, sourceTexts: undefined, signal });
     },
   };
   return { files: restrict(allowedFiles, HOST_FILE), engine: restrict(allowedEngine, 'it needs to change the engine') };

@@ -66,6 +66,7 @@ async function runCompose(
       ...(literalEnvFiles.size > 0 ? [buildEnvFileOverride(literalEnvFiles, scratch.tree)] : []),
     ],
     environment: declaration.environment,
+    sourceTexts: declaration.sourceTexts,
     ...(stack.runtime === 'swarm' ? { skipConsistency: true } : {}),
     ...(signal ? { signal } : {}),
   };

@@ -1,5 +1,6 @@
 // Runs Docker Compose with a clean environment and no interactive input.
 
+import { mkdtempSync, rmSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -13,7 +14,7 @@ import { toAbortFault } from '../api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
 import { readConfigJson } from './config-json.ts';
 import { withCredentialRelay } from './credential-relay.ts';
-import { type ComposeProgram, findComposeProgram } from './find-compose.ts';
+import { type ComposeProgram, findComposeProgram, findPlugin } from './find-compose.ts';
 import {
   extractErrorLines,
   MAX_ERROR_LINES,
@@ -22,7 +23,7 @@ import {
   toBuildFault,
   toComposeFault,
 } from './output.ts';
-import { findUnsetVariables, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
+import { findUnsetVariables, getRuntimeSettings, listEnvFiles, listProfiles, RESERVED_NAMES } from './variables.ts';
 import { createComposeIdentifier, type InstalledCompose } from './version.ts';
 
 export interface ComposeLimits {
@@ -84,7 +85,7 @@ export function openCompose(options: {
     signal,
   }: Pick<UpInput, 'projectDir' | 'model' | 'signal'>) => ({
     cwd: projectDir,
-    env: buildEnvironment(model.environment),
+    env: { ...getRuntimeSettings([model.text]), ...buildEnvironment(model.environment) },
     stdin: await toInput(model.text, signal),
     signal,
     failure: 'COMPOSE_FAILED' as const,
@@ -184,7 +185,7 @@ export function openCompose(options: {
     identify,
 
     async resolve(input) {
-      const folder = await mkdtemp(join(tmpdir(), 'windlass-resolve-'));
+      const folder = mkdtempSync(join(tmpdir(), 'windlass-resolve-'));
       try {
         const files = input.text === undefined ? [...input.files] : ['-'];
         // Compose reads only one file from standard input. Overrides contain labels and no secrets, so they can go to
@@ -197,6 +198,8 @@ export function openCompose(options: {
         const envFiles = await listEnvFiles(input, folder);
         const { dialect } = await identify(input.signal);
         const stdin = input.isModel && input.text !== undefined ? toComposeInput(input.text, dialect) : input.text;
+        const runtimeSettings =
+          input.sourceTexts && getRuntimeSettings([...input.sourceTexts, stdin ?? '', ...(input.overrides ?? [])]);
         const lastOverride = join(folder, 'override.yaml');
         const config = (without: readonly string[]): Promise<RunOutput> =>
           readConfigJson(async (format, override) => {
@@ -218,7 +221,7 @@ export function openCompose(options: {
               ],
               cwd: input.directory,
               // Set PWD as a shell would, because mounts are often written as `$PWD/conf`.
-              env: { PWD: input.directory, ...buildEnvironment(input.environment) },
+              env: { ...runtimeSettings, PWD: input.directory, ...buildEnvironment(input.environment) },
               ...(stdin === undefined ? {} : { stdin }),
               deadlineMs: limits.resolveMs,
               signal: input.signal,
@@ -238,7 +241,7 @@ export function openCompose(options: {
         if (output.exitCode === 0) return toCanonicalModel(output.stdout, dialect);
         throw toComposeFault(output, 'COMPOSE_INVALID', (line) => stripDirectories(line, folder, input.directory));
       } finally {
-        await rm(folder, { recursive: true, force: true });
+        rmSync(folder, { recursive: true, force: true });
       }
     },
 
@@ -292,7 +295,7 @@ export function openCompose(options: {
 
     async build(input) {
       if (input.services.length === 0) return;
-      const { hasBuildx } = await getProgram();
+      const hasBuildx = (await findPlugin('docker-buildx', environment)) !== null;
       const stdin = await toInput(input.model.text, input.signal);
       // Without buildx, only the engine's classic builder is available.
       const env: Record<string, string> = {

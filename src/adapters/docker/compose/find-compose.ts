@@ -1,5 +1,5 @@
 // Locates the Docker Compose plugin, or the Docker CLI as a fallback.
-import { access, constants } from 'node:fs/promises';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from '../api/endpoint.ts';
@@ -7,7 +7,6 @@ import { type Environment, getDockerConfigDir, readDockerConfig } from '../api/e
 export interface ComposeProgram {
   readonly program: string;
   readonly prefixArgs: readonly string[];
-  readonly hasBuildx: boolean;
 }
 
 const PLUGIN_DIRECTORIES = [
@@ -19,20 +18,19 @@ const PLUGIN_DIRECTORIES = [
 
 /** Prefers the plugin binary, because the Docker CLI would start it twice for each command. */
 export async function findComposeProgram(environment: Environment): Promise<ComposeProgram> {
-  const hasBuildx = (await findPlugin('docker-buildx', environment)) !== null;
   const plugin = await findPlugin('docker-compose', environment);
-  if (plugin !== null) return { program: plugin, prefixArgs: [], hasBuildx };
+  if (plugin !== null) return { program: plugin, prefixArgs: [] };
   const searchPath = (environment['PATH'] ?? '/usr/local/bin:/usr/bin:/bin')
     .split(delimiter)
     .filter((folder) => folder !== '');
-  const docker = await findExecutable('docker', searchPath);
-  if (docker !== null) return { program: docker, prefixArgs: ['compose'], hasBuildx };
+  const docker = findExecutable('docker', searchPath);
+  if (docker !== null) return { program: docker, prefixArgs: ['compose'] };
   throw new Fault('COMPOSE_MISSING', 'neither the Docker Compose plugin nor the docker client is installed', {
     data: { folders: listPluginFolders(environment) },
   });
 }
 
-export const findPlugin = (name: string, environment: Environment): Promise<string | null> =>
+export const findPlugin = async (name: string, environment: Environment): Promise<string | null> =>
   findExecutable(name, listPluginFolders(environment));
 
 /** Lists the folders in the order in which the Docker CLI searches them. */
@@ -42,17 +40,18 @@ function listPluginFolders(environment: Environment): readonly string[] {
   return [...(Array.isArray(extra) ? extra.map(String) : []), join(configDir, 'cli-plugins'), ...PLUGIN_DIRECTORIES];
 }
 
-async function findExecutable(name: string, folders: readonly string[]): Promise<string | null> {
+/** Synchronous, because each run of Compose searches again and a call takes microseconds. */
+function findExecutable(name: string, folders: readonly string[]): string | null {
   for (const folder of folders) {
     const path = join(folder, name);
-    if (await isExecutable(path)) return path;
+    if (existsSync(path) && isExecutable(path)) return path;
   }
   return null;
 }
 
-async function isExecutable(path: string): Promise<boolean> {
+function isExecutable(path: string): boolean {
   try {
-    await access(path, constants.X_OK);
+    accessSync(path, constants.X_OK);
     return true;
   } catch {
     return false;

@@ -7,6 +7,13 @@ import type { ResolveInput } from '../../../ports/container-engine.ts';
 export const RESERVED_NAMES =
   /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*|CLI_.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*)$/;
 
+/**
+ * Compose spends about a quarter of a short run on garbage collection. A project would see the variable that postpones
+ * it, so it is set only if none of the `texts` that Compose reads names it.
+ */
+export const getRuntimeSettings = (texts: readonly string[]): Readonly<Record<string, string>> =>
+  texts.some((text) => text.includes('GOGC')) ? {} : { GOGC: '400' };
+
 /** The files for `--env-file`. Variables with reserved names are written to one in the private `folder`. */
 export async function listEnvFiles(input: ResolveInput, folder: string): Promise<readonly string[]> {
   const lines = Object.entries(input.environment)

@@ -40,6 +40,7 @@ interface InputFile {
 }
 
 interface EnvFile {
+  readonly text: string;
   readonly values: ReadonlyMap<string, string>;
   readonly isOnHost: boolean;
   /** The variables that have another value because of `prefersRaw`. */
@@ -137,7 +138,7 @@ export async function readEnvFile(
   const literalVariables = reference.prefersRaw && decoded === null ? listAmbiguousVariables(text) : [];
   const values = reference.isRaw || literalVariables.length > 0 ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
   if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
-  return { values, isOnHost: file.isOnHost, literalVariables };
+  return { text, values, isOnHost: file.isOnHost, literalVariables };
 }
 
 function hideValues(resolution: Resolution, path: string, text: string, values: ReadonlyMap<string, string>): void {

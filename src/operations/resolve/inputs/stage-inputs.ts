@@ -35,6 +35,8 @@ export interface StagedInputs {
   readonly unsetMounts: readonly UnsetMount[];
   /** All env files of each Swarm service that has one which Compose must be told to read literally. */
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
+  /** The content of the files that were found. Undefined if Compose also reads remote ones. */
+  readonly sourceTexts: readonly string[] | undefined;
 }
 
 interface Scope {
@@ -72,6 +74,8 @@ class InputWalker {
   readonly #services = new Map<string, ServicePart[]>();
   readonly #unsetMounts: UnsetMount[] = [];
   readonly #literalEnvFiles = new Map<string, readonly FileReference[]>();
+  readonly #texts: string[] = [];
+  #hasRemoteFiles = false;
   #visits = 0;
 
   constructor(resolution: Resolution) {
@@ -116,7 +120,20 @@ class InputWalker {
       envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path),
       unsetMounts: this.#unsetMounts,
       literalEnvFiles: this.#literalEnvFiles,
+      sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
     };
+  }
+
+  async #readEnvFile(reference: FileReference, lookup: Lookup): ReturnType<typeof readEnvFile> {
+    const file = await readEnvFile(this.#resolution, reference, lookup);
+    if (file) this.#texts.push(file.text);
+    return file;
+  }
+
+  #isRemote(path: unknown, scope: Scope): boolean {
+    const isRemoteFile = isRemote(expand(path, scope));
+    this.#hasRemoteFiles ||= isRemoteFile;
+    return isRemoteFile;
   }
 
   /** Later files override earlier ones, and `parent` overrides them all. */
@@ -125,7 +142,7 @@ class InputWalker {
     const values = new Map<string, string>();
     const lookup: Lookup = (name) => parent(name) ?? values.get(name);
     for (const reference of references) {
-      const file = await readEnvFile(resolution, reference, lookup);
+      const file = await this.#readEnvFile(reference, lookup);
       if (file === null) blockIfVanished(resolution, reference);
       else if (file.isOnHost && file.values.size > 0) {
         const hostDotenvFiles = [...(resolution.desiredFields.hostDotenvFiles ?? []), reference.path];
@@ -146,7 +163,9 @@ class InputWalker {
     const known = this.#documents.get(path);
     if (known) return known;
     const file = await readInputFile(this.#resolution, { path, place }, 'compose');
-    const parsed = await parseComposeFile(this.#resolution, path, new TextDecoder().decode(file?.bytes));
+    const text = new TextDecoder().decode(file?.bytes);
+    this.#texts.push(text);
+    const parsed = await parseComposeFile(this.#resolution, path, text);
     this.#documents.set(path, parsed);
     for (const { value } of parsed)
       for (const name of Object.keys(asMap(asMap(value).services))) this.#resolution.publicNames.add(name);
@@ -178,7 +197,7 @@ class InputWalker {
 
   async #visitInclude(include: Fields, place: Place, scope: Scope, ancestors: readonly string[]): Promise<void> {
     const paths = asList(include.path)
-      .filter((path) => !isRemote(expand(path, scope)))
+      .filter((path) => !this.#isRemote(path, scope))
       .map((path) => this.#locate(path, scope, place));
     const [first] = paths;
     if (first === undefined || ancestors.includes(first)) return;
@@ -201,7 +220,7 @@ class InputWalker {
     const place = (...path: Path): Place => document.place(['services', name, ...path]);
     const { service, file } = expandShort(fields.extends, 'service');
     const inherited: ServicePart[] = [];
-    if (service && !isRemote(expand(file, scope))) {
+    if (service && !this.#isRemote(file, scope)) {
       const path = file ? this.#locate(file, scope, place('extends')) : null;
       const parentScope = path === null ? scope : { ...scope, base: dirname(path) };
       for (const parent of path === null ? [document] : await this.#parse(path, place('extends')))
@@ -225,7 +244,7 @@ class InputWalker {
         // The long syntax is Compose's own, so it keeps Compose's rules.
         prefersRaw: this.#resolution.stack.runtime === 'swarm' && typeof item === 'string',
       };
-      const file = await readEnvFile(this.#resolution, reference, (name) => part.lookup(name) ?? values.get(name));
+      const file = await this.#readEnvFile(reference, (name) => part.lookup(name) ?? values.get(name));
       for (const [name, value] of file?.values ?? []) values.set(name, value);
       const isLiteral = file !== null && file.literalVariables.length > 0;
       if (isLiteral) warnAboutLiteralValues(this.#resolution, reference, file.literalVariables);
@@ -237,7 +256,7 @@ class InputWalker {
   async #stageLabelFiles(part: ServicePart): Promise<void> {
     for (const path of asList(part.fields.label_file)) {
       const place = part.place('label_file');
-      await readEnvFile(this.#resolution, { path: this.#locate(path, part, place), place }, part.lookup);
+      await this.#readEnvFile({ path: this.#locate(path, part, place), place }, part.lookup);
     }
   }
 

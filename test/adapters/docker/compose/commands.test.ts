@@ -86,7 +86,16 @@ describe('how Compose is called', () => {
       DOCKER_HOST: 'unix:///engine',
       DOCKER_CONFIG: folder,
       COMPOSE_IGNORE_ORPHANS: '1',
+      GOGC: '400',
     });
+  });
+
+  test('with fewer garbage collections, unless the project might read that setting', async () => {
+    await resolve({ sourceTexts: ['services: {}'] });
+    await resolve({ sourceTexts: ['services: {}', 'GOGC=1'] });
+    await resolve();
+    await up({ model: { text: '{"services":{"a":{"environment":{"GOGC":null}}}}' } });
+    expect(calls.map(({ env }) => env['GOGC'])).toEqual(['400', undefined, undefined, undefined]);
   });
 
   test('up names its services and never pulls, builds, removes orphans or confirms prompts', async () => {
