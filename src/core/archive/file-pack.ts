@@ -1,5 +1,5 @@
 // Packs project files into plain tar files, so that thousands of them need only a few blobs.
-import { crc32 } from 'node:zlib';
+import { hash } from 'node:crypto';
 import { Fault } from '../fault.ts';
 import type { FileRecord } from './manifest.ts';
 import { BLOCK_BYTES, hasValidChecksum, parsePaxRecords, readNumberField, readTextField } from './tar-header.ts';
@@ -33,7 +33,8 @@ export class FilePacker {
     const entryBytes = parts.reduce((sum, part) => sum + part.length, 0);
     this.#parts.push(...parts);
     this.#sizeBytes += entryBytes;
-    const isBoundary = crc32(file.path) / 2 ** 32 < entryBytes / AVERAGE_PACK_BYTES;
+    const isBoundary =
+      Number.parseInt(hash('sha1', file.path).slice(0, 8), 16) / 2 ** 32 < entryBytes / AVERAGE_PACK_BYTES;
     return isBoundary || this.#sizeBytes >= FULL_PACK_BYTES ? this.flush() : null;
   }
 
