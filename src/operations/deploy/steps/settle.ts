@@ -32,7 +32,9 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         evaluated.diff.changes.length === 0 &&
         !hasImageUpdates(evaluated.images) &&
         evaluated.applied?.desired.digest === evaluated.resolved.desired.digest;
-      return { satisfied: hasSettled || (inSync && evaluated.health.state === 'healthy') };
+      // A restore changes the data, so a definition that has settled before may still crash.
+      const isRestoring = run.deps.store.attempt(payload.stack)?.operation === 'restore';
+      return { satisfied: hasSettled || (inSync && !isRestoring && evaluated.health.state === 'healthy') };
     },
     async execute(ctx, { payload }) {
       run.scheduler.releaseWorker(payload.stack);
