@@ -63,7 +63,7 @@ export function formatHelp(commands: readonly Command[]): string {
   );
   const globalFlags = Object.keys(GLOBAL_FLAGS).map((name) => `--${name}`);
   return [
-    'windlass: keeps Docker Compose stacks in sync with a git repository',
+    'windlass: keeps Compose and Swarm stacks in sync with a git repository',
     'usage: windlass COMMAND [ARGUMENTS] [FLAGS]',
     '',
     ...sections.flatMap(({ title, rows }) => [formatDefinitions(title, rows, termWidth), '']),

@@ -140,7 +140,7 @@ export async function commitRequest(
     subject: file.sha256,
     policy: authority.policy.sha256,
     expiresMs: file.expiresMs,
-    title: `Ask for ${getRequestOperation(request)} of ${stacks}`.slice(0, 200),
+    title: `Request ${getRequestOperation(request)} of ${stacks}`.slice(0, 200),
     body: `Reason: ${request.reason}`,
     twinTag,
     files: [{ path, bytes }],

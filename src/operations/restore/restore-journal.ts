@@ -1,4 +1,6 @@
 // Stores the progress of one restore, for the steps that run and resume it.
+
+import { formatItemName } from '../../core/request/item-name.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
@@ -51,6 +53,6 @@ export class RestoreJournal {
   /** Stores and prints the status of a step or resource. */
   report(item: string, state: string, change: Partial<RestoreRecord> = {}): void {
     this.save({ ...change, items: { ...this.#record.items, [item]: state } });
-    this.note(`${item}: ${state}`);
+    this.note(`${formatItemName(item)}: ${state}`);
   }
 }
