@@ -1,15 +1,16 @@
 // Measures the time and memory of a backup and an unchanged backup, against `docker run … tar | zstd`. The service
 // writes nothing, so both read the same bytes. A second benchmark measures the downtime of a service that does write.
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, constants, mkdirSync, openSync, writeFileSync, writeSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { ArchiveCatalog } from '../src/operations/archive/catalog.ts';
+import { closeSync, constants, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
 import { backup } from '../src/operations/backup/backup.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
 import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
 import { BenchFleet, docker } from './fleet.ts';
-import { median, type Row, round } from './rig.ts';
+import { getEnvironment, getProgram, runWindlass } from './program.ts';
+import { compareTimes, median, type Row, round } from './rig.ts';
 import { buildFillScript, COMPOSE_FILE, DOCKER_RUN, IMAGE, MIB, readSizeMib, timeShell } from './volume-data.ts';
 
 const RUNS = 3;
@@ -29,81 +30,68 @@ async function deployService(fleet: BenchFleet, name: string): Promise<Operation
   return ctx;
 }
 
+/** Times one `windlass backup`. A preloaded script reports the peak memory of its process. */
+function runBackup(fleet: BenchFleet, name: string): { archive: string; elapsedMs: number; peakMib: number } {
+  const [script, status] = [join(fleet.dir, 'report-memory.cjs'), join(fleet.dir, 'status')];
+  writeFileSync(
+    script,
+    `const fs = require('node:fs');
+     process.on('exit', () => fs.writeFileSync(${JSON.stringify(status)}, fs.readFileSync('/proc/self/status')));`,
+  );
+  const env = { ...getEnvironment(fleet), NODE_OPTIONS: `--require ${JSON.stringify(script)}` };
+  const program = getProgram();
+  // No measurement must pay for the writes or deletions of the one before.
+  execFileSync('sync');
+  const startedAt = performance.now();
+  const output = execFileSync(program, ['backup', name], { env, cwd: fleet.dir, encoding: 'utf8', stdio: 'pipe' });
+  const elapsedMs = performance.now() - startedAt;
+  const peakKib = Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(status, 'utf8'))?.[1]);
+  return { archive: output.trim(), elapsedMs, peakMib: Math.round(peakKib / 1024) };
+}
+
 export async function benchBackup(): Promise<readonly Row[]> {
   const mib = readSizeMib();
   const fleet = new BenchFleet(1);
   const name = fleet.names[0]!;
-  const volume = `${name}_data`;
+  const [container, volume] = [`${name}-web-1`, `${name}_data`];
+  const packed = join(fleet.dir, 'peer.tar.zst');
   try {
-    const ctx = await deployService(fleet, name);
-    const { deps } = ctx;
-    docker('exec', `${name}-web-1`, 'sh', '-c', buildFillScript(mib / 4));
-
-    const packed = `${fleet.dir}/peer.tar.zst`;
-    const timePeerBackup = (): number =>
-      timeShell(
-        `${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -f -o ${packed} && sync ${packed}`,
+    fleet.commit({ [`stacks/${name}/compose.yaml`]: COMPOSE_FILE });
+    runWindlass(fleet, 'apply', '--yes', '--settle', '0s');
+    docker('exec', container, 'sh', '-c', buildFillScript(mib / 4));
+    const runs = Array.from({ length: RUNS }, (_, run) => {
+      // Change one file, so that nothing of the run before can be reused.
+      docker('exec', container, 'sh', '-c', `echo ${run} >/data/run`);
+      execFileSync('sync');
+      const peerMs = timeShell(
+        `${DOCKER_RUN} -v ${volume}:/data:ro ${IMAGE} tar -C /data -cf - . | zstd -q -3 -T1 -o ${packed} && sync ${packed}`,
       );
-    const signal = new AbortController().signal;
-    let peakRss = 0;
-    let transports = '';
-    const timeBackup = async (): Promise<number> => {
-      const watch = new AbortController();
-      const watching = (async () => {
-        while (!watch.signal.aborted) {
-          peakRss = Math.max(peakRss, process.memoryUsage.rss());
-          await sleep(50);
-        }
-      })();
-      const startedAt = performance.now();
-      const { archive } = await backup(ctx, name, { signal });
-      const elapsedMs = performance.now() - startedAt;
-      const { manifest } = await new ArchiveCatalog(deps).show(archive).then(({ read }) => read);
-      if ('payloads' in manifest) transports = manifest.payloads.map((payload) => payload.way).join(', ');
-      watch.abort();
-      await watching;
-      return elapsedMs;
-    };
-
-    const first: number[] = [];
-    const peers: number[] = [];
-    const unchanged: number[] = [];
-    const idleRss = process.memoryUsage.rss();
-    for (let run = 0; run < RUNS; run++) {
-      // Change one file, so that the payload is not deduplicated.
-      docker('exec', `${name}-web-1`, 'sh', '-c', `echo ${run} >/data/run`);
-      peers.push(timePeerBackup());
-      first.push(await timeBackup());
-      unchanged.push(await timeBackup());
+      rmSync(packed);
+      const first = runBackup(fleet, name);
+      const unchanged = runBackup(fleet, name);
       // Each payload is about as large as the volume.
-      for (const { id } of await deps.archives!.store.list()) await deps.archives!.store.remove(id);
-      await deps.archives!.store.collect();
-    }
-    const note = `${mib} MiB, half of it random, read by ${transports}; RSS ${Math.round(idleRss / MIB)} MiB, peak ${Math.round(peakRss / MIB)} MiB; includes stopping and starting the service; median of ${RUNS}`;
-    const peerMs = round(median(peers));
+      for (const { archive } of [first, unchanged]) runWindlass(fleet, 'backups', 'remove', archive, '--yes');
+      return { peerMs, first, unchanged };
+    });
+    const getMedianMs = (which: 'first' | 'unchanged'): number => median(runs.map((run) => run[which].elapsedMs));
+    const describe = (which: 'first' | 'unchanged'): string =>
+      `includes stopping and starting the service; peak memory ${Math.max(...runs.map((run) => run[which].peakMib))} MiB; median of ${RUNS}`;
+    const shared = { kind: 'command', stacks: 1 } as const;
     return [
       {
         bench: 'backup',
-        kind: 'in-process',
-        stacks: 1,
-        oursMs: round(median(first)),
+        ...shared,
         peer: PEER,
-        peerMs,
-        ratio: round(median(peers) / median(first)),
         // At least 0.8 times as fast as the peer.
-        budgetMs: round(median(peers) / 0.8),
-        note,
+        ...compareTimes(getMedianMs('first'), median(runs.map(({ peerMs }) => peerMs)), 1 / 0.8),
+        note: `${mib} MiB, half of it random; ${describe('first')}`,
       },
       {
         bench: 'backup-unchanged',
-        kind: 'in-process',
-        stacks: 1,
-        oursMs: round(median(unchanged)),
-        peer: PEER,
-        peerMs,
-        ratio: round(median(peers) / median(unchanged)),
-        budgetMs: null,
-        note: 'the same data a second time: read and packed again, stored once',
+        ...shared,
+        peer: 'the first backup',
+        ...compareTimes(getMedianMs('unchanged'), getMedianMs('first'), 0.25),
+        note: `the same data a second time; reads back and checks the stored blob; ${describe('unchanged')}`,
       },
     ];
   } finally {

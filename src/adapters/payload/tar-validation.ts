@@ -4,6 +4,7 @@ import { type TarEntry, TarListing, type TarSummary } from '../../core/archive/t
 import { ENTRY_LIMITS, EntryValidator } from '../../core/archive/validate-entries.ts';
 import { Fault } from '../../core/fault.ts';
 import type { PayloadSource, WritePayloadOptions } from '../../ports/payloads.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 import { decompressZstd, payloadTooLargeFault } from './zstd-stream.ts';
 
 /** Returns the uncompressed tar, limited to the size that the manifest records. */
@@ -39,6 +40,7 @@ export class TarMeter {
       this.#listing.write(chunk);
       this.#hash.update(chunk);
       this.#sizeBytes += chunk.length;
+      collectBuffers(chunk.length);
       onBytes?.(this.#sizeBytes);
       yield chunk;
     }

@@ -5,6 +5,7 @@ import { type FileHandle, mkdir, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { collectBuffers } from '../../process/collect-buffers.ts';
 import { asArchiveFault, getErrnoCode, throwIfCancelled } from '../archive-fault.ts';
 import { untilAborted } from '../until-aborted.ts';
 
@@ -150,6 +151,7 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
       reading = readChunk();
       reading.catch(() => {});
       hash.update(chunk);
+      collectBuffers(chunk.length);
       yield chunk;
     }
     if (hash.digest('hex') !== digest)

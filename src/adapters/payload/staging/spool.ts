@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, statfs } from 'node:fs/promises';
 import { type TarEntry, type TarLayout, TarListing } from '../../../core/archive/tar-listing.ts';
 import { Fault } from '../../../core/fault.ts';
+import { collectBuffers } from '../../process/collect-buffers.ts';
 
 /** Node has no constant for it. */
 const O_TMPFILE = 0o20000000 | constants.O_DIRECTORY;
@@ -83,6 +84,7 @@ export class Spool {
     let writing: Promise<unknown> = Promise.resolve();
     for await (const chunk of tar) {
       listing.write(chunk);
+      collectBuffers(chunk.length);
       batch.push(chunk);
       batchBytes += chunk.length;
       if (batchBytes < WRITE_BYTES) continue;
