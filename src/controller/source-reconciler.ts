@@ -1,5 +1,6 @@
 // Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
 import { asFault, type Fault } from '../core/fault.ts';
+import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
 import { acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
 import { checkRevision } from '../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -141,6 +142,8 @@ export class SourceReconciler {
     this.#isSourceCurrent = this.#isReachable && rejection === null;
     // Accepting the mirror's old tip does not end an outage of the source.
     if (this.#isSourceCurrent) fleetStatus.setSourceError(null);
+    // The next commit may arrive before the resync of this one starts.
+    updateRestoreHolds(deps, revision.snapshot);
     deploys.supersedeSoon();
     for (const name of revision.snapshot.fleet.stacks.keys()) queue.resetBackoff(name);
     return true;

@@ -30,7 +30,7 @@ it('does not report the error of an invalid commit against the commit that fixes
   // The fix arrives while the reconcile of the invalid commit is observing the engine.
   const observe = sim.deps.engine.observe;
   sim.deps.engine.observe = async (options) => {
-    if (Array.isArray(options.inspect)) {
+    if (Array.isArray(options.inspect) && options.inspect.includes('shop')) {
       sim.deps.engine.observe = observe;
       sim.source.push(web('busybox:2'));
       void controller.refresh('push');

@@ -30,11 +30,11 @@ function matchParts(
   parts: readonly string[],
   patternIndex: number,
   partIndex: number,
-  failed: Set<string>,
+  failed: Set<number> | null,
 ): boolean {
   if (patternIndex === pattern.length) return partIndex === parts.length;
-  const key = `${patternIndex} ${partIndex}`;
-  if (failed.has(key)) return false;
+  const key = patternIndex * (parts.length + 1) + partIndex;
+  if (failed?.has(key)) return false;
   const name = parts[partIndex];
   const wanted = pattern[patternIndex] ?? '';
   const matched =
@@ -44,23 +44,27 @@ function matchParts(
       : name !== undefined &&
         matchName(wanted, name) &&
         matchParts(pattern, parts, patternIndex + 1, partIndex + 1, failed);
-  if (!matched) failed.add(key);
+  if (!matched) failed?.add(key);
   return matched;
 }
 
 const split = (path: string): string[] => path.split('/').filter((part) => part !== '' && part !== '.');
 
+const matchSplitPath = (glob: string, parts: readonly string[]): boolean =>
+  matchParts(split(glob), parts, 0, 0, glob.includes('**') ? new Set() : null);
+
 /** An empty `path` is the root. A leading `./` and a trailing `/` are ignored. */
 export function matchGlob(glob: string, path: string): boolean {
-  return matchParts(split(glob), split(path), 0, 0, new Set());
+  return matchSplitPath(glob, split(path));
 }
 
 /** Applies the globs in order. A glob that starts with `!` excludes earlier matches. */
 export function matchGlobs(globs: readonly string[], path: string): boolean {
+  const parts = split(path);
   let matched = false;
   for (const glob of globs) {
-    if (glob.startsWith('!')) matched = matched && !matchGlob(glob.slice(1), path);
-    else matched = matched || matchGlob(glob, path);
+    if (glob.startsWith('!')) matched = matched && !matchSplitPath(glob.slice(1), parts);
+    else matched = matched || matchSplitPath(glob, parts);
   }
   return matched;
 }

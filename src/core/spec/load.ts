@@ -1,18 +1,16 @@
 // Turns the files of one commit into stacks. The loader is a pure coroutine: it yields what it needs to read.
 // A declared stack is never left out. If it cannot be read it is `broken`, and if its name is uncertain the fleet has an error.
-import { buildAppStack } from './load/app-stack.ts';
 import { Apps } from './load/apps.ts';
 import { assembleFleet } from './load/assemble.ts';
 import type { Reading } from './load/batch-reads.ts';
-import { buildComposeStack } from './load/compose-stack.ts';
+import { getCandidate } from './load/candidate.ts';
 import { type LoadCache, LoadContext } from './load/context.ts';
 import { discoverStacks } from './load/discover.ts';
 import { findTracked } from './load/file-names.ts';
 import { findHiddenStacks } from './load/hidden-stacks.ts';
 import { keepDeployedNames } from './load/names.ts';
 import { checkFleetNodes } from './load/node-selection.ts';
-import { reuseStack } from './load/reuse-stack.ts';
-import { checkImageSchedule, checkTimezone, resolveSettings } from './load/settings.ts';
+import { checkImageSchedule, checkTimezone } from './load/settings.ts';
 import { dropIncludedProjects, reportUndiscoveredProjects } from './load/skipped.ts';
 import { StackReferences } from './load/stack-references.ts';
 import { claimDeployedStacks } from './load/uncertain-nodes.ts';
@@ -37,23 +35,7 @@ export function* load(input: LoadInput, cache: LoadCache = new Map()): Loading {
   const hiddenNames = hidden.map(({ name }) => name);
   const references = new StackReferences(ctx, declarations, hiddenNames, aliases);
   const { copies } = references;
-  const candidates = declarations.map((unlinked) => {
-    const { name, node, document, project } = unlinked;
-    const { diagnostics, ...links } = references.link(unlinked);
-    const declaration = { ...unlinked, diagnostics: [...unlinked.diagnostics, ...diagnostics] };
-    const previousCopy = copies.get(name)?.find((_, index, all) => all[index + 1] === name);
-    const settings = {
-      ...links,
-      node,
-      ...(previousCopy ? { previousCopy } : {}),
-      ...resolveSettings(document?.value ?? null, ctx.fleet?.value ?? null),
-    };
-    const candidate =
-      project && document?.value?.app === undefined
-        ? buildComposeStack(ctx, declaration, project, settings)
-        : buildAppStack(ctx, apps, declaration, settings);
-    return { ...candidate, stack: candidate.stack && reuseStack(ctx, candidate.stack) };
-  });
+  const candidates = declarations.map((declaration) => getCandidate(ctx, apps, references, declaration));
   ctx.diagnostics.push(...apps.warnAboutUnused(), ...references.warnAboutUnknownMembers());
   ctx.trimCache();
 

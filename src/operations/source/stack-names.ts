@@ -13,11 +13,12 @@ export function getRepositoryName(url: string): string {
 }
 
 export function listDeployedStacks(deps: Pick<Dependencies, 'store' | 'state'>): DeployedStack[] {
+  const syntheticCommits = new Set(deps.state.archive.syntheticCommits.ids());
   return listInventory(deps).map(({ stack, desired, revision }) => ({
     name: stack,
     // The state directory may have moved since the deploy, so its current path is not used.
     directory: (desired.projectDir.split(`/stacks/${stack}/tree`)[1] ?? '').slice(1),
-    isFromArchive: deps.state.archive.syntheticCommits.get(revision) !== null,
+    isFromArchive: syntheticCommits.has(revision),
   }));
 }
 

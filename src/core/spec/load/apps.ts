@@ -24,7 +24,7 @@ export class Apps {
   /** Bundled apps are read on first use. */
   use(name: string): CatalogApp | null {
     if (!this.names.includes(name)) return null;
-    const app = this.#apps.get(name) ?? readBundledApp(this.#ctx.input.bundled, name, checkText);
+    const app = this.#apps.get(name) ?? this.#readBundledApp(name);
     this.#apps.set(name, app);
     this.#used.add(name);
     return app;
@@ -35,6 +35,15 @@ export class Apps {
     return [...this.#apps.values()]
       .filter(({ name }) => !this.#used.has(name))
       .flatMap((app) => app.diagnostics.map((diagnostic): Diagnostic => ({ ...diagnostic, severity: 'warning' })));
+  }
+
+  #readBundledApp(name: string): CatalogApp {
+    const { bundled } = this.#ctx.input;
+    const key = `bundled app ${name}`;
+    const cached = this.#ctx.getCached<{ readonly bundled: unknown; readonly app: CatalogApp }>(key);
+    const app = cached?.bundled === bundled ? cached.app : readBundledApp(bundled, name, checkText);
+    this.#ctx.cacheIfReadable(key, { bundled, app }, app.diagnostics);
+    return app;
   }
 
   *#readFleetApp(name: string): Reading<void> {

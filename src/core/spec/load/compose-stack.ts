@@ -85,6 +85,9 @@ export function buildComposeStack(
   return { ...declaration, stack, diagnostics };
 }
 
+export const findBackupFile = ({ tree }: LoadContext, { layout }: Project): string | null =>
+  tree.entry(join(layout.directory, 'backup.yaml'))?.path ?? null;
+
 function checkAgainstProject(
   ctx: LoadContext,
   doc: Stack,
@@ -92,8 +95,8 @@ function checkAgainstProject(
   project: Project,
 ): Diagnostic[] {
   const diagnostics: Diagnostic[] = [];
-  const stray = join(project.layout.directory, 'backup.yaml');
-  if (ctx.tree.entry(stray) && !project.layout.files.includes(stray) && !project.includes.includes(stray))
+  const stray = findBackupFile(ctx, project);
+  if (stray !== null && !project.layout.files.includes(stray) && !project.includes.includes(stray))
     diagnostics.push({
       severity: 'warning',
       code: 'BACKUP_FILE_UNUSED',

@@ -45,6 +45,7 @@ export class LoadContext {
   readonly #inheritedVars = new Map<string, readonly Variables[]>();
   readonly #cache: LoadCache;
   readonly #usedKeys = new Set<string>();
+  #deployedNames: ReadonlySet<string> | undefined;
 
   constructor(input: LoadInput, cache: LoadCache) {
     this.input = input;
@@ -53,7 +54,8 @@ export class LoadContext {
   }
 
   isDeployed(name: string): boolean {
-    return this.input.deployed?.some((stack) => stack.name === name) ?? false;
+    this.#deployedNames ??= new Set(this.input.deployed?.map((stack) => stack.name));
+    return this.#deployedNames.has(name);
   }
 
   /** Whether a project of this name is deployed on any node. */

@@ -84,8 +84,11 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
   const projectName = explicitName ?? project?.name ?? defaultName;
   return [
     {
-      ...site,
-      ...selection,
+      document,
+      folder: site.folder,
+      defaultName,
+      node: selection.node,
+      nodeStatus: selection.nodeStatus,
       name: toStackId(projectName, selection.node),
       projectName,
       isNameExplicit: explicitName !== undefined,

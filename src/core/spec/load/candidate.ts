@@ -1,0 +1,83 @@
+// Validates a declaration, unless an earlier load has validated the same input.
+// A stack that a commit leaves unchanged keeps its object. Snapshots then share their memory, and the controller sees at
+// once which stacks changed.
+import type { LoadedStack } from '../loaded.ts';
+import { buildAppStack } from './app-stack.ts';
+import type { Apps } from './apps.ts';
+import { buildComposeStack, findBackupFile } from './compose-stack.ts';
+import type { LoadContext } from './context.ts';
+import type { Candidate, Declaration } from './declaration.ts';
+import { resolveSettings } from './settings.ts';
+import type { StackLinks, StackReferences } from './stack-references.ts';
+
+interface CachedCandidate {
+  readonly input: unknown;
+  readonly candidate: Candidate;
+  /** The objects of the stack that snapshots still hold. */
+  readonly versions: readonly WeakRef<LoadedStack>[];
+}
+
+export function getCandidate(
+  ctx: LoadContext,
+  apps: Apps,
+  references: StackReferences,
+  declaration: Declaration,
+): Candidate {
+  const { name, document, project } = declaration;
+  const links = references.link(declaration);
+  const previousCopy = references.copies.get(name)?.find((_, index, all) => all[index + 1] === name);
+  const app = project ? undefined : document?.value?.app;
+  // This must list everything that the builders read. Documents, projects and apps are cached, so they compare fast.
+  const input = [
+    declaration,
+    links,
+    previousCopy,
+    ctx.fleet,
+    project && findBackupFile(ctx, project),
+    app === undefined ? null : (apps.use(app) ?? apps.names),
+  ];
+  const key = `candidate ${name}`;
+  const cached = ctx.getCached<CachedCandidate>(key);
+  if (cached && isSame(cached.input, input)) return cached.candidate;
+  const built = buildCandidate(ctx, apps, declaration, links, previousCopy);
+  // Most edits of fleet.yaml change few stacks, and an older commit may have been loaded in between.
+  const earlier = (cached?.versions ?? []).flatMap((version) => version.deref() ?? []);
+  const stack = earlier.find((version) => isSame(version, built.stack)) ?? built.stack;
+  const versions = [...new Set(stack ? [stack, ...earlier] : earlier)].map((version) => new WeakRef(version));
+  const candidate = { ...built, stack };
+  ctx.cacheIfReadable(key, { input, candidate, versions }, candidate.diagnostics);
+  return candidate;
+}
+
+function buildCandidate(
+  ctx: LoadContext,
+  apps: Apps,
+  unlinked: Declaration,
+  { diagnostics, ...links }: StackLinks,
+  previousCopy: string | undefined,
+): Candidate {
+  const { node, document, project } = unlinked;
+  const declaration = { ...unlinked, diagnostics: [...unlinked.diagnostics, ...diagnostics] };
+  const settings = {
+    ...links,
+    node,
+    ...(previousCopy ? { previousCopy } : {}),
+    ...resolveSettings(document?.value ?? null, ctx.fleet?.value ?? null),
+  };
+  return project && document?.value?.app === undefined
+    ? buildComposeStack(ctx, declaration, project, settings)
+    : buildAppStack(ctx, apps, declaration, settings);
+}
+
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/** Compares arrays and plain objects by content, and all else by identity. Digests depend on the order of keys. */
+function isSame(a: unknown, b: unknown): boolean {
+  if (Object.is(a, b)) return true;
+  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => isSame(item, b[at]));
+  if (!isRecord(a) || !isRecord(b)) return false;
+  const keys = Object.keys(a);
+  const otherKeys = Object.keys(b);
+  return keys.length === otherKeys.length && keys.every((key, at) => key === otherKeys[at] && isSame(a[key], b[key]));
+}
