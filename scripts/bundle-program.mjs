@@ -42,6 +42,8 @@ export async function bundleProgram(entries, folder) {
           entryFileNames: '[name].mjs',
           chunkFileNames: '[name]-[hash].mjs',
           comments: false,
+          // One other character would double the memory that the text of a chunk takes, and slow down its decoding.
+          minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
           codeSplitting: { groups: CHUNKS },
         },
       },

@@ -7,7 +7,7 @@ import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { filterByNode, findInventoryRecord, listInventory } from '../../operations/lifecycle/inventory.ts';
+import { filterByNode, findInventoryRecord } from '../../operations/lifecycle/inventory.ts';
 import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
 import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
@@ -16,11 +16,13 @@ import type { Policy } from '../../operations/reconcile/policy.ts';
 import type { OutgoingStacks } from '../../operations/reconcile/port-and-name-conflicts.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
+import type { HeadStart } from './head-start.ts';
 import { planDependents } from './plan-dependents.ts';
 import { linkAcrossNodes } from './plan-links.ts';
 import { findHolds, selectWork } from './select-work.ts';
 
 interface NodePlanInput {
+  readonly headStart: HeadStart;
   readonly snapshot: FleetSnapshot;
   readonly names: readonly string[];
   readonly outgoing: OutgoingStacks;
@@ -36,24 +38,6 @@ interface NodePlan {
   readonly unreachable: ReadonlyMap<string, Fault>;
   /** The stacks of a node in `unreachable` that were observed anyway, because only its engine or its Swarm is lost. */
   readonly observable: ReadonlySet<string>;
-}
-
-/**
- * Starts to connect to the nodes of the selected deployed stacks, so that the engines and Compose answer while the fleet
- * is fetched and loaded. Errors are left to `planNodes`, which asks again.
- */
-export function connectEarly(ctx: OperationContext, isSelected: (stack: string) => boolean): void {
-  const stackByNode = new Map(
-    listInventory(ctx.deps)
-      .filter(({ stack }) => isSelected(stack))
-      .map((applied) => [getNodeName(applied.stack), applied]),
-  );
-  for (const [node, { stack, runtime }] of stackByNode)
-    if (ctx.nodeNames.includes(node))
-      ctx
-        .forNode(node)
-        .resolver.checkRequirements(stack, runtime)
-        .catch(() => {});
 }
 
 /** Contacts only the nodes that have a selected or a pruned stack. */
@@ -87,7 +71,8 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   try {
     ctx = parent.forNode(node);
     // Unmanaged containers are listed but not inspected, so that a hung one cannot block the plan.
-    index = await ctx.observer.observe(
+    index = await input.headStart.observe(
+      ctx,
       [...stacks.keys(), ...broken.keys()].filter((name) => getNodeName(name) === node),
     );
     index = assumeEmptyEngine(index);

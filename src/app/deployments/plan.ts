@@ -23,9 +23,9 @@ import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { isLocked } from '../../state/leases.ts';
 import { requireNode } from '../nodes/node-fault.ts';
-import { fetchFleet } from '../source.ts';
 import { createUnknownStackFault } from '../stacks/lookup.ts';
-import { connectEarly, planNodes } from './plan-nodes.ts';
+import { HeadStart } from './head-start.ts';
+import { planNodes } from './plan-nodes.ts';
 import { type SelectedWork, selectWork } from './select-work.ts';
 
 export interface PlanView extends SelectedWork {
@@ -83,8 +83,10 @@ export async function createPlan(
   }: PlanOptions = {},
 ): Promise<PlanView> {
   const isSelected = (name: string): boolean => node === undefined || getNodeName(name) === node;
-  connectEarly(ctx, (name) => isSelected(name) && (stacks.length === 0 || stacks.includes(name)));
-  const snapshot = await fetchFleet(ctx);
+  const headStart = new HeadStart(ctx, (name) => isSelected(name) && (stacks.length === 0 || stacks.includes(name)));
+  const tip = await ctx.deps.source.fetch();
+  headStart.startObserving();
+  const snapshot = await ctx.reader.read(tip);
   const declared = [...snapshot.fleet.stacks.keys(), ...snapshot.fleet.broken.keys()];
   // A rejected tip cannot prove that a stack does not exist, so the rejection is reported first.
   const rejection = await checkRevision(ctx, snapshot.revision.commit);
@@ -97,6 +99,7 @@ export async function createPlan(
   const selectedPrunePlan = narrowPrunePlan(fleetPrunePlan, isSelected);
   const policy = { ...MANUAL_POLICY, obeysWindows };
   const { evaluations, held, handovers, unreachable, observable } = await planNodes(ctx, {
+    headStart,
     snapshot,
     names: (stacks.length > 0 ? stacks : declared).filter(isSelected),
     outgoing: {

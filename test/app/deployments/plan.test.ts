@@ -1,4 +1,4 @@
-// A plan identifies the engine and Compose once, however many stacks it has.
+// A plan identifies and observes the engine once, however many stacks it has, and starts before the fleet is loaded.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
@@ -36,4 +36,31 @@ it('asks again after a failure, once for all stacks, and reports the error for e
   const info = vi.spyOn(sim.deps.engine, 'info').mockRejectedValue(new Fault('COMPOSE_MISSING', 'no Compose'));
   expect(await plan()).toEqual(['COMPOSE_MISSING', 'COMPOSE_MISSING', 'COMPOSE_MISSING']);
   expect(info).toHaveBeenCalledTimes(2);
+});
+
+it('observes once, between the fetch and the load, also if a stack is new', async () => {
+  sim.source.push({ 'd/compose.yaml': WEB });
+  const fetch = vi.spyOn(sim.deps.source, 'fetch');
+  const blob = vi.spyOn(sim.deps.source, 'blob');
+  const observe = vi.spyOn(sim.deps.engine, 'observe');
+  expect(await plan()).toEqual(['evaluated', 'evaluated', 'evaluated', 'evaluated']);
+  expect(observe).toHaveBeenCalledExactlyOnceWith({ inspect: ['a', 'b', 'c'] });
+  expect(observe).toHaveBeenCalledAfter(fetch);
+  expect(observe).toHaveBeenCalledBefore(blob);
+});
+
+it('observes again for the details of a stack that has containers but was not deployed', async () => {
+  sim.deps.store.deleteApplied('c');
+  const observe = vi.spyOn(sim.deps.engine, 'observe');
+  await plan();
+  expect(observe.mock.calls.map(([{ inspect }]) => inspect)).toEqual([
+    ['a', 'b'],
+    ['a', 'b', 'c'],
+  ]);
+});
+
+it('reports an engine whose early observation failed, without waiting for it a second time', async () => {
+  const observe = vi.spyOn(sim.deps.engine, 'observe').mockRejectedValue(new Fault('ENGINE_UNREACHABLE', 'down'));
+  await expect(plan()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
+  expect(observe).toHaveBeenCalledOnce();
 });
