@@ -11,6 +11,24 @@ export async function awaitAll<const T extends readonly unknown[] | []>(
   }) as never;
 }
 
+/** Returns a function that runs at most `size` of its callers' tasks at once, in the order of the calls. */
+export function createLimiter(size: number): <T>(task: () => Promise<T>) => Promise<T> {
+  const waiting: (() => void)[] = [];
+  let running = 0;
+  return async (task) => {
+    if (running < size) running += 1;
+    else await new Promise<void>((resolve) => waiting.push(resolve));
+    try {
+      return await task();
+    } finally {
+      // The slot passes directly to the next task, so that a new caller cannot take it in between.
+      const next = waiting.shift();
+      if (next) next();
+      else running -= 1;
+    }
+  };
+}
+
 /** After the first failure no new work starts. That failure is thrown once the running work has finished. */
 export async function forEachConcurrently<T>(
   items: readonly T[],

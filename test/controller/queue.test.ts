@@ -27,3 +27,26 @@ it('processes the keys of one group while another is full', async () => {
   await queue.idle('attic');
   expect(started.at(-1)).toBe('c@attic');
 });
+
+it('gives each group only its own share while the total is reached, and more once there is capacity', async () => {
+  const running = new Map<string, () => void>();
+  const queue = new Queue({
+    clock: new SimulatedClock({ seed: 1 }),
+    concurrency: 3,
+    underLoad: { total: 3, perGroup: 1 },
+    getGroup: getNodeName,
+    delayMs: () => 0,
+    onError: () => {},
+    async work(key) {
+      await new Promise<void>((resolve) => running.set(key, resolve));
+      running.delete(key);
+      return { kind: 'done' };
+    },
+  });
+  for (const key of ['a@attic', 'b@attic', 'c@attic', 'a', 'b', 'c', 'd']) queue.add(key, 'test');
+  expect([...running.keys()]).toEqual(['a@attic', 'b@attic', 'c@attic', 'a']);
+  expect(queue.countBusy('local')).toBe(4);
+  for (const key of ['a@attic', 'b@attic', 'c@attic']) running.get(key)?.();
+  await queue.idle('attic');
+  expect([...running.keys()]).toEqual(['a', 'b', 'c']);
+});

@@ -1,5 +1,6 @@
 // Implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 
+import { availableParallelism } from 'node:os';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
@@ -15,7 +16,7 @@ import type {
   RunResult,
   UpInput,
 } from '../../ports/container-engine.ts';
-import { awaitAll } from '../concurrency.ts';
+import { awaitAll, createLimiter } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
 import { type ApiRequest, openApiClient, toAbortFault } from './api/client.ts';
 import type { EngineHost, Environment } from './api/endpoint.ts';
@@ -79,6 +80,9 @@ const DEFAULT_LIMITS: DockerEngineLimits = {
   modelBytes: 16 * 1024 * 1024,
   inspectConcurrency: 8,
 };
+
+/** All nodes share this limit, because `docker compose config` runs on this host. Each run takes tens of megabytes. */
+const limitResolves = createLimiter(Math.max(8, availableParallelism()));
 
 function toRestartPolicy(restart: string) {
   const [policy = 'no', maxRetries = '0'] = restart.split(':');
@@ -278,7 +282,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observe,
     observeProject,
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
-    resolve: (input: ResolveInput) => compose.resolve(input),
+    resolve: (input: ResolveInput) => limitResolves(() => compose.resolve(input)),
     up,
     stopServices: (input) =>
       mutateProject(input, () => withEngine(host, input.signal, (signal) => compose.stop({ ...input, signal }))),

@@ -1,0 +1,66 @@
+// The work for one stack must not grow with the fleet.
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { Resync } from '../../src/controller/resync.ts';
+import { markInstalling } from '../../src/operations/lifecycle/inventory.ts';
+import { listUndeclaredInventory } from '../../src/operations/lifecycle/undeclared-stacks.ts';
+import { declare, NodeFleet, READY } from './node-fleet.ts';
+
+let fleet: NodeFleet;
+beforeEach(() => {
+  fleet = new NodeFleet();
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await fleet.dispose();
+});
+
+it('deploys many stacks without reading the inventory or resyncing for each', async () => {
+  fleet.push(declare('first', 'node: attic'));
+  await fleet.start();
+  await fleet.until({ 'first@attic': READY });
+  await fleet.wait(2_000);
+  const inventoryReads = vi.spyOn(fleet.sim.deps.store, 'allApplied');
+  const resyncs = vi.spyOn(Resync.prototype, 'run');
+  const names = Array.from({ length: 12 }, (_, index) => `s${index}`);
+  fleet.push(Object.assign({}, ...names.map((name) => declare(name, 'node: attic'))));
+  await fleet.until(Object.fromEntries(names.map((name) => [`${name}@attic`, READY])));
+  await fleet.wait(2_000);
+  expect(inventoryReads.mock.calls.length).toBeLessThan(names.length);
+  expect(resyncs.mock.calls.filter(([trigger]) => trigger.startsWith('network'))).toHaveLength(1);
+});
+
+it('finds the undeclared stacks that any process adds or removes after the first search', async () => {
+  const { sim } = fleet;
+  const { store, state } = sim.deps;
+  fleet.push(declare('shop', ''));
+  await sim.apply();
+  const declared = (await sim.ctx.reader.read(await sim.source.fetch())).fleet;
+  const list = () => listUndeclaredInventory(sim.deps, declared).map(({ stack }) => stack);
+  const record = store.applied('shop')!;
+  const other = openStore({ directory: sim.dir });
+  onTestFinished(() => other.close());
+  expect(list()).toEqual([]);
+  store.putApplied({ ...record, stack: 'wiki' });
+  other.putApplied({ ...record, stack: 'blog' });
+  for (const stack of ['new', 'shop', 'wiki']) markInstalling(state, { ...record, stack });
+  expect(list()).toEqual(['blog', 'wiki', 'new']);
+  other.deleteApplied('blog');
+  state.clearStack('new', 'uninstall');
+  expect(list()).toEqual(['wiki']);
+  other.putApplied({ ...record, stack: 'blog' });
+  expect(list()).toEqual(['blog', 'wiki']);
+});
+
+it('shares only the unchanged containers between two observations', async () => {
+  const { sim } = fleet;
+  fleet.push({ ...declare('shop', ''), ...declare('wiki', '') });
+  await sim.apply();
+  const before = await sim.ctx.observer.observe('all');
+  sim.world.stop('wiki-web-1');
+  const after = await sim.ctx.observer.observe('all');
+  expect(after.containers.get('shop')?.[0]).toMatchObject({ state: 'running' });
+  expect(after.containers.get('shop')?.[0]).toBe(before.containers.get('shop')?.[0]);
+  expect([before, after].map(({ containers }) => containers.get('wiki')?.[0]?.state)).toEqual(['running', 'exited']);
+  expect(after.observed).toEqual(await sim.deps.engine.observe({ inspect: 'all' }));
+});
