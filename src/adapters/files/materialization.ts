@@ -25,7 +25,6 @@ import { OpenFolder, PathBlockedError } from './open-folder.ts';
 import { grantWriteAccess, permissionsFor, tryChown } from './permissions.ts';
 import { readUpTo } from './read-up-to.ts';
 import { copyToSaved, moveToSaved } from './saved-copies.ts';
-import { createScratchFile } from './scratch-file.ts';
 import { getBaseName, getParentPath, groupByFolder, isObstacle, parseLinkTarget } from './tree-paths.ts';
 
 const CHANGED_CONCURRENTLY = 'was created or changed by another process during the deploy';
@@ -212,12 +211,6 @@ export class Materialization {
     const name = getBaseName(file.path);
     const permissions = permissionsFor(file, existing, parseLine(this.#input.before[file.path] ?? '').mode);
     if (write.modeOnly && (await this.#setMode(folder, name, file, permissions))) return;
-    // Nothing reads a scratch folder before it is complete, and it is discarded after a failure.
-    if (!this.#isDurable && existing === null && !write.force && file.mode !== '120000' && !this.#input.writable) {
-      const stats = createScratchFile(folder.entryPath(name), await this.#input.read(file.oid), permissions);
-      this.#written[file.path] = formatFileRecord(file, stats);
-      return;
-    }
     const entry: StagedWrite = {
       ...write,
       name,

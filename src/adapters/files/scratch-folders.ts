@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto';
 import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
-import { removeScratchFolder } from './scratch-file.ts';
 
 const SCRATCH_NAME = /^wl-scratch-[0-9a-f]{32}$/;
 const OWNER_SUFFIX = '.owner';
@@ -53,7 +52,7 @@ export class ScratchFolders {
     return {
       directory,
       dispose: async () => {
-        await removeScratchFolder(directory);
+        await rm(directory, { recursive: true, force: true });
         await rm(ownerFile, { force: true });
       },
     };

@@ -70,7 +70,12 @@ async function runCompose(
     ...(stack.runtime === 'swarm' ? { skipConsistency: true } : {}),
     ...(signal ? { signal } : {}),
   };
-  let output = await deps.engine.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  const resolveFirst = () => deps.engine.resolve({ ...input, onUnset: (name) => resolution.unset.add(name) });
+  let output = await resolveFirst().catch(async (error: unknown) => {
+    // Compose may need a file that the copy of a large stack left out.
+    if (error instanceof Fault && error.code === 'COMPOSE_INVALID' && (await scratch.complete())) return resolveFirst();
+    throw error;
+  });
   refuseEscapingBuilds(resolution, output, scratch);
   checkUnsetVariables(resolution, replaceScratch(output, scratch, treeDir), declaration.unsetMounts);
 

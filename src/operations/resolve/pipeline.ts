@@ -20,6 +20,7 @@ import { requireOverlay } from '../overlay/setting.ts';
 import type { ResolveResult } from './cache.ts';
 import { buildModel } from './compose-model.ts';
 import { type Declaration, renderDeclaration } from './declaration.ts';
+import { toStoredScan } from './inputs/file-scan.ts';
 import { getProjectDir } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
@@ -112,6 +113,7 @@ export async function runPipeline(
       fingerprints,
       hostFiles: [...resolution.hostFiles.values()],
       diagnostics: resolution.diagnostics,
+      ...toStoredScan(resolution.scan),
     },
   };
 }

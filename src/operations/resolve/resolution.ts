@@ -8,7 +8,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { HostFileStat, StatOptions } from '../../ports/host-files.ts';
-import type { HostFile } from '../../state/records/resolve.ts';
+import type { FileScan, HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { ComposeSources } from './compose-sources.ts';
@@ -59,6 +59,8 @@ export class Resolution implements ResolveRequest {
   contextFields: Partial<ProjectContext> = {};
   /** Fields that stages add to the result. They are stored, so they must hold no secret. */
   desiredFields: Partial<Desired> = {};
+  /** Null for a small stack, in which any file may be encrypted. */
+  scan: FileScan | null = null;
   readonly #diagnostics = new Map<string, Diagnostic>();
 
   constructor(deps: Dependencies, request: ResolveRequest) {

@@ -29,7 +29,8 @@ export async function findEncrypted(resolution: Resolution, source: string): Pro
 }
 
 async function findInGit(resolution: Resolution, path: string, hops: number): Promise<readonly MountedCiphertext[]> {
-  const { tracked } = resolution;
+  const { tracked, scan } = resolution;
+  const candidates = scan && new Set(scan.paths);
   const found: MountedCiphertext[] = [];
   for (const { path: name, mode, oid } of filesToWrite(resolution.stack)) {
     if (mode === '120000') {
@@ -39,6 +40,7 @@ async function findInGit(resolution: Resolution, path: string, hops: number): Pr
       const target = await tracked.readText(oid);
       return findInGit(resolution, join(dirname(name), target, rest, '.').replace(/^\.$/, ''), hops + 1);
     }
+    if (candidates?.has(name) === false) continue;
     const subpath = path === '' ? name : pathWithin(path, name);
     if (subpath === null) continue;
     const bytes = await tracked.read(oid);

@@ -17,6 +17,13 @@ export interface HostFile {
   readonly kind: 'env' | 'compose' | 'secret' | 'config';
 }
 
+/** The tracked files of a large stack that are unusable or encrypted. */
+export interface FileScan {
+  /** Identifies the files that were read, and the version that read them. */
+  readonly digest: string;
+  readonly paths: readonly string[];
+}
+
 /** Stored as JSON beside `Desired`. It holds no secret value. */
 export interface ResolveMetadata {
   readonly inputDigest: string;
@@ -26,4 +33,5 @@ export interface ResolveMetadata {
   readonly fingerprints: Readonly<Record<string, string | null>>;
   readonly hostFiles: readonly HostFile[];
   readonly diagnostics: readonly Diagnostic[];
+  readonly scan?: FileScan;
 }

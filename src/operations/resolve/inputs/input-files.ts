@@ -60,6 +60,7 @@ export async function readInputFile(
   if (path === null) return null;
   const sealed = await stageSealed(resolution, path);
   if (sealed) return { bytes: sealed, isOnHost: true, stagedPath: path };
+  tracked.inputs.add(path);
   const entry = tracked.get(path);
   const bytes = entry && (await tracked.read(entry.oid));
   const problem = [...tracked.unusable].find(([unusable]) => isBelow(path, unusable))?.[1];

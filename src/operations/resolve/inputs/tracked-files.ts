@@ -18,9 +18,12 @@ export class TrackedFiles {
   /** Repository path → the error if the project uses it. Complete once every file has been read. */
   readonly unusable: Map<string, Finding>;
   readonly oversized = new Set<string>();
+  /** The paths that Compose is known to read. */
+  readonly inputs = new Set<string>();
   readonly #source: Source;
   readonly #files: readonly TreeEntry[];
   readonly #byPath: ReadonlyMap<string, TreeEntry>;
+  #byOid: ReadonlyMap<string, readonly TreeEntry[]> | undefined;
 
   constructor(source: Source, stack: LoadedStack) {
     this.#source = source;
@@ -71,7 +74,8 @@ export class TrackedFiles {
   }
 
   #markUnusable(oid: string, code: string, reason: string): readonly string[] {
-    const paths = this.#files.filter((entry) => entry.oid === oid).map(({ path }) => path);
+    this.#byOid ??= Map.groupBy(this.#files, (entry) => entry.oid);
+    const paths = (this.#byOid.get(oid) ?? []).map(({ path }) => path);
     for (const file of paths)
       this.unusable.set(file, {
         code,
