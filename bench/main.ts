@@ -16,6 +16,7 @@ import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
 import { benchScale } from './scale.ts';
 import { benchSwarm } from './swarm.ts';
+import { benchTrackedFiles } from './tracked-files.ts';
 import { benchVersion } from './version.ts';
 
 const { values } = parseArgs({
@@ -42,6 +43,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   dashboard: () => benchDashboard(stacks ?? 1_000),
   backup: () => benchBackup(),
   restore: () => benchRestore(),
+  'tracked-files': () => benchTrackedFiles(),
   'backup-downtime': () => benchBackupDowntime(),
 };
 

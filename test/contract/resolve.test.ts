@@ -1,5 +1,5 @@
 // The resolve pipeline against the real `docker compose config`. The engine and the git source are simulated.
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openCompose } from '../../src/adapters/docker/compose/commands.ts';
@@ -288,4 +288,53 @@ describe('host env files', () => {
       expect(JSON.stringify(error)).not.toContain('zq7');
     },
   );
+});
+
+describe('a stack with many files', () => {
+  const SITE = Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`shop/site/${index}`, `page ${index}`]));
+  const MOUNT = 'volumes: ["./site:/site:ro"]';
+
+  it('gives Compose its inputs, whatever their names, and not the other files', async () => {
+    const fields = `${MOUNT}, env_file: [{ path: "site/$NAME", required: false }]`;
+    sim.source.push({ ...SITE, ...app(fields), 'shop/.env': 'NAME=vars', 'shop/site/vars': 'A=1' });
+    const materialize = vi.spyOn(sim.deps.files, 'materialize');
+    expect(await environmentOf()).toEqual({ A: '1' });
+    const copied = materialize.mock.calls.flatMap(([{ files }]) => files.map(({ path }) => path));
+    expect(new Set(copied)).toEqual(new Set(['shop/.env', 'shop/compose.yaml', 'shop/site/vars']));
+  });
+
+  it('gives Compose all files if it fails without them', async () => {
+    sim.source.push({ ...SITE, ...app(MOUNT) });
+    const compose = vi.mocked(sim.deps.engine.resolve).getMockImplementation()!;
+    vi.mocked(sim.deps.engine.resolve).mockImplementation(async (input) => {
+      if (!existsSync(join(input.directory, 'site/7'))) throw new Fault('COMPOSE_INVALID', 'site/7 not found');
+      return compose(input);
+    });
+    expect(await diagnose()).toEqual([]);
+  });
+
+  it('is read again only when a file changes, and its unusable files are found either way', async () => {
+    const files = { ...SITE, 'shop/media/a.png': LFS, ...app('volumes: ["./$FOLDER:/site:ro"]') };
+    sim.source.push(files);
+    writeHost({ 'shop/.env': 'FOLDER=site' });
+    expect(await diagnose()).toEqual([]);
+
+    const blob = vi.spyOn(sim.source, 'blob');
+    writeHost({ 'shop/.env': 'FOLDER=media' });
+    expect(await diagnose()).toEqual(['LFS_POINTER']);
+    expect(blob.mock.calls.length).toBeLessThan(20);
+
+    writeHost({ 'shop/.env': 'FOLDER=site' });
+    sim.source.push({ 'shop/site/7': LFS });
+    expect(await diagnose()).toEqual(['LFS_POINTER']);
+  });
+
+  it('is refused for an encrypted file in a mounted folder, as a small one is', async () => {
+    const files = { ...app(MOUNT), 'shop/site/key': '\0GITCRYPT\0secret' };
+    sim.source.push(files);
+    const expected = await diagnose();
+    expect(expected).toHaveLength(1);
+    sim.source.push(SITE);
+    expect(await diagnose()).toEqual(expected);
+  });
 });

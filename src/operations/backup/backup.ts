@@ -261,6 +261,7 @@ async function writeArchive(
       quiesceModes,
       sealed,
       engine: swarm?.engine,
+      isFull,
       writer: createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest)),
     });
     for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))

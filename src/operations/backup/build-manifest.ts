@@ -46,6 +46,8 @@ export async function buildManifest(
     /** The engine whose version is recorded, if not that of the stack's node. */
     readonly engine?: Dependencies['engine'] | undefined;
     readonly writer: BlobWriter;
+    /** Set if no pack of the last backup may be reused. */
+    readonly isFull: boolean;
   },
 ): Promise<Manifest> {
   const { deps } = ctx;
@@ -66,12 +68,12 @@ export async function buildManifest(
       !stack.layout.files.includes(path);
     if (mode !== '160000' && !isDocument && !contents.sealed.has(path)) gitFiles.push({ path, mode, oid });
   }
-  const findPrevious = async () => (await readLastManifest(deps, stack.name))?.packedFiles;
-  const stored = await storeGitFiles(source, gitFiles, writer, findPrevious);
+  const readLast = async () => (contents.isFull ? null : readLastManifest(deps, stack.name));
+  const stored = await storeGitFiles(source, gitFiles, writer, async () => (await readLast())?.packedFiles);
   const files = [...stored.records];
   for (const [path, { mode, ciphertext }] of contents.sealed)
     files.push({ path: SEALED_PREFIX + path, mode: mode as FileRecord['mode'], blob: await put(ciphertext) });
-  const app = await archiveApp(deps, snapshot, stack, writer);
+  const app = await archiveApp(deps, snapshot, stack, writer, readLast);
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
@@ -203,6 +205,7 @@ async function archiveApp(
   snapshot: FleetSnapshot,
   stack: LoadedStack,
   writer: BlobWriter,
+  readLast: () => Promise<Manifest | null>,
 ): Promise<Manifest['app']> {
   if (stack.layout.kind !== 'app') return null;
   const { app } = stack.layout;
@@ -217,7 +220,7 @@ async function archiveApp(
   const files = snapshot.listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
     !isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000' ? [{ path, mode, oid }] : [],
   );
-  const findPrevious = async () => (await readLastManifest(deps, stack.name))?.app?.packedSource;
+  const findPrevious = async () => (await readLast())?.app?.packedSource;
   const { records, packed } = await storeGitFiles(deps.source, files, writer, findPrevious);
   return { ...described, source: [...records], ...(packed ? { packedSource: packed } : {}) };
 }

@@ -73,6 +73,9 @@ describe('an archive of many project files', () => {
     const putBlob = vi.spyOn(world.archives, 'putBlob');
     expect((await backUp(world)).manifest.packedFiles).toEqual(first.manifest.packedFiles);
     expect(putBlob).toHaveBeenCalledTimes(first.manifest.payloads.length);
+    putBlob.mockClear();
+    await world.sim.run(backup(world.ctx, 'shop', { signal: never, isFull: true }));
+    expect(putBlob).toHaveBeenCalledTimes(first.manifest.payloads.length + first.manifest.packedFiles!.packs.length);
 
     const path = join(world.sim.dir, 'archives/blobs/sha256', pack!.digest.slice(0, 2), pack!.digest);
     chmodSync(path, 0o600);
