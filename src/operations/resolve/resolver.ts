@@ -15,8 +15,8 @@ import { runPipeline } from './pipeline.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import type { Resolved } from './resolved.ts';
 
-/** More parallel runs of `docker compose config` gain nothing on two cores. */
-const MAX_PARALLEL_RESOLVES = 2;
+/** A resolve also waits for files, so two cores need more than two. Each run of Compose takes about 60 MiB. */
+const MAX_PARALLEL_RESOLVES = 4;
 
 export interface ResolveOptions {
   /** Creates missing secrets. Only for a confirmed deploy. */

@@ -16,6 +16,9 @@ import {
 } from '../deploy-run.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
+/** The converge step ends with an observation. Up to this age, it serves as the first sample. */
+const MAX_FIRST_SAMPLE_AGE_MS = 250;
+
 export const settledKey = planKey<Health>('settled');
 
 export function settle(run: DeployRun, getTimeout: (stack: string) => number): Step<DeployTarget> {
@@ -51,11 +54,13 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
       let healthySinceMs: number | null = null;
       let samples = 0;
       const intervalMs = Math.max(50, Math.floor(settings.settleMs / settings.settleSamples));
+      let isCurrent = Math.abs(clock.nowMs() - planned.index.observed.atMs) <= MAX_FIRST_SAMPLE_AGE_MS;
       for (;;) {
         ctx.signal.throwIfAborted();
         // Do not wait for a revision that is about to be replaced.
         if (superseded?.aborted) throw createSupersededFault();
-        const evaluated = await refreshHealth(run, ctx, payload.stack);
+        const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, payload.stack);
+        isCurrent = false;
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
         if (health.state === 'failed') throw await createHealthFault(runtime, health.problems);
