@@ -7,7 +7,7 @@ import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
 import { isDenied } from './local-data-host.ts';
 import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
-import type { PayloadLocation, PayloadTransport } from './transports/transport.ts';
+import { type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
 
 export interface DataMoverOptions {
@@ -26,8 +26,6 @@ export interface HelperCommands {
   findCommandObstacle(signal: AbortSignal): Promise<string | null>;
   clear(location: PayloadLocation, signal: AbortSignal): Promise<void>;
 }
-
-const READ_ALL = { exclude: [], allowChanging: false, onNotCaptured: () => {} };
 
 const isSameTree = (first: TarFingerprint, second: TarFingerprint): boolean =>
   compareTars(first, second, 'exact') !== null;

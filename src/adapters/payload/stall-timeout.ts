@@ -22,14 +22,15 @@ export async function withStallTimeout<T>(
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const warnAfterMs = Math.min(WARN_AFTER_MS, stallMs / 2);
-  const until = new Date(Date.now() + stallMs).toISOString();
-  const warningTimer = setTimeout(
-    () => onStall(`${activity} has stalled for ${warnAfterMs / 1000} s; waiting until ${until} before giving up`),
-    warnAfterMs,
-  );
+  // This runs for every chunk of a transfer, so everything but the first timer waits until that fires.
   const timeout = new Promise<never>((_, reject) => {
-    const message = `${activity} stalled for ${stallMs / 1000} s and was aborted`;
-    timer = setTimeout(() => reject(new Fault('PAYLOAD_STALLED', message)), stallMs);
+    timer = setTimeout(() => {
+      const leftMs = stallMs - warnAfterMs;
+      const message = `${activity} stalled for ${stallMs / 1000} s and was aborted`;
+      timer = setTimeout(() => reject(new Fault('PAYLOAD_STALLED', message)), leftMs);
+      const until = new Date(Date.now() + leftMs).toISOString();
+      onStall(`${activity} has stalled for ${warnAfterMs / 1000} s; waiting until ${until} before giving up`);
+    }, warnAfterMs);
   });
   // Nothing awaits `work` after a timeout, so ignore a late rejection.
   work.catch(() => {});
@@ -37,7 +38,6 @@ export async function withStallTimeout<T>(
     return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
-    clearTimeout(warningTimer);
   }
 }
 

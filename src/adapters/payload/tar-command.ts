@@ -13,11 +13,13 @@ export function buildTarCreateArguments(
   directory: string,
   exclude: readonly string[],
   file?: string,
+  hasLargeRecords = false,
 ): readonly string[] {
   return [
     '--create',
     '--file=-',
     `--directory=${directory}`,
+    ...(hasLargeRecords ? ['--record-size=65536'] : []),
     '--sort=name',
     '--numeric-owner',
     '--format=posix',

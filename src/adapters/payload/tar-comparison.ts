@@ -43,7 +43,8 @@ export class TarFingerprinter {
   async *through(tar: AsyncIterable<Buffer>, onBytes?: (doneBytes: number) => void): AsyncGenerator<Buffer> {
     for await (const chunk of tar) {
       this.#listing.write(chunk);
-      this.#checksum.update(chunk);
+      // The padding after the end marker depends on tar's record size.
+      this.#checksum.update(chunk.subarray(0, Math.max(0, this.#listing.endOffset - this.#sizeBytes)));
       this.#sizeBytes += chunk.length;
       onBytes?.(this.#sizeBytes);
       collectBuffers(chunk.length);

@@ -9,7 +9,7 @@ import { toAbortFault } from '../docker/api/client.ts';
 import { mapPayloadError } from './payload-errors.ts';
 import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import { createEntryValidator, decodeBlob } from './tar-validation.ts';
-import { describePayloadLocation, type PayloadLocation, type PayloadTransport } from './transports/transport.ts';
+import { describePayloadLocation, type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 
 export interface TargetAccess {
   /** Creates the volume or folder, and returns a function that removes it. */
@@ -19,8 +19,6 @@ export interface TargetAccess {
 }
 
 type OpenBlob = () => AsyncIterable<Uint8Array>;
-
-const READ_ALL = { exclude: [], allowChanging: false, onNotCaptured: () => {} };
 
 /** Ends an attempt whose helper container lacks the capability that the payload turns out to need. */
 class TrustedAttributeFound extends Error {}
@@ -170,7 +168,7 @@ async function flushAndVerify(
 ): Promise<PayloadWritten['verifiedBy']> {
   const flushing = transport.flush(location, signal);
   const reading = fingerprintTar(transport.read(location, { ...READ_ALL, signal }), (bytes) =>
-    onProgress?.('verifying', bytes),
+    onProgress?.('verifying', Math.min(bytes, written.sizeBytes)),
   );
   // Neither may still be running when a failure removes the target.
   await Promise.allSettled([flushing, reading]);

@@ -105,6 +105,7 @@ export class TarListing {
   #bodyLeft = 0;
   #paddingLeft = 0;
   #zeroBlocks = 0;
+  #endOffset = Number.POSITIVE_INFINITY;
   #extended: Buffer[] = [];
   #extendedType = '';
   #pax: Map<string, Buffer> | null = null;
@@ -158,6 +159,11 @@ export class TarListing {
     }
   }
 
+  /** The position after the end marker, or infinity until that has been read. */
+  get endOffset(): number {
+    return this.#endOffset;
+  }
+
   end(): TarSummary {
     if (this.#state !== 'end' || this.#headerFilled !== 0 || this.#zeroBlocks < 2) {
       throw corruptTarFault('the tar stream is truncated: its end marker is missing', 'TAR_TRUNCATED');
@@ -182,7 +188,7 @@ export class TarListing {
         throw corruptTarFault('an extended tar header is not followed by an entry', 'TAR_HEADER');
       }
       this.#zeroBlocks += 1;
-      if (this.#zeroBlocks >= 2) this.#state = 'end';
+      if (this.#zeroBlocks === 2) [this.#state, this.#endOffset] = ['end', this.#offset];
       return;
     }
     if (this.#zeroBlocks > 0) throw corruptTarFault('the tar stream has data after its end marker', 'TAR_TRAILING');

@@ -238,11 +238,11 @@ export function openHelperContainerTransport(options: {
       if (!(await canRunCommands(signal))) return;
       throwIfFailed('sync', location, await runCommand(location, ['sync', '-f', MOUNT_POINT], signal));
     },
-    async *read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall }) {
+    async *read(location, { signal, exclude, allowChanging, hasLargeRecords, onChanged, onNotCaptured, onStall }) {
       const name = newName();
       let hasFailed = false;
       try {
-        const create = buildTarCreateArguments(MOUNT_POINT, exclude, getPayloadFile(location));
+        const create = buildTarCreateArguments(MOUNT_POINT, exclude, getPayloadFile(location), hasLargeRecords);
         const helper = await start(
           [...buildRunArguments(name, location, 'read', READ_CAPABILITIES), ...create],
           signal,

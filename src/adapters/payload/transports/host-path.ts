@@ -82,9 +82,9 @@ export function openHostPathTransport(options: {
       if (!stats?.isDirectory()) return `${getPayloadHostPath(location)} is not an accessible directory`;
       return (await hasGnuTar(signal)) ? null : 'GNU tar is not installed';
     },
-    async *read(location, { signal, exclude, allowChanging, onChanged, onNotCaptured, onStall }) {
+    async *read(location, { signal, exclude, allowChanging, hasLargeRecords, onChanged, onNotCaptured, onStall }) {
       const child = await programs.spawnStream(
-        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location)), signal),
+        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location), hasLargeRecords), signal),
       );
       yield* readTar(child, {
         signal,

@@ -18,12 +18,17 @@ export interface TransportReadOptions {
   readonly signal: AbortSignal;
   readonly exclude: readonly string[];
   readonly allowChanging: boolean;
+  /** Halves tar's CPU time. It changes the padding at the end, and with it the digest, so it is not for backups. */
+  readonly hasLargeRecords?: boolean;
   readonly onChanged?: ((path: string) => void) | undefined;
   /** Called before the stream ends, once for each thing that the tar omits. */
   readonly onNotCaptured: (message: string) => void;
   /** Receives a warning when the transfer stalls, before it times out. */
   readonly onStall?: ((message: string) => void) | undefined;
 }
+
+/** The options of a read whose tar is only compared or copied. */
+export const READ_ALL = { exclude: [], allowChanging: false, hasLargeRecords: true, onNotCaptured: () => {} };
 
 export interface TransportWriteOptions {
   readonly signal: AbortSignal;
