@@ -9,7 +9,12 @@ import { toAbortFault } from '../docker/api/client.ts';
 import { mapPayloadError } from './payload-errors.ts';
 import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import { createEntryValidator, decodeBlob } from './tar-validation.ts';
-import { describePayloadLocation, type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
+import {
+  describePayloadLocation,
+  type PayloadLocation,
+  type PayloadTransport,
+  READ_ALL,
+} from './transports/transport.ts';
 
 export interface TargetAccess {
   /** Creates the volume or folder, and returns a function that removes it. */

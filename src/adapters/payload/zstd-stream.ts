@@ -2,6 +2,7 @@
 import { pipeline, type Transform } from 'node:stream';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
 import { Fault } from '../../core/fault.ts';
+import { collectBuffers } from '../process/collect-buffers.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 
@@ -52,9 +53,16 @@ export const payloadTooLargeFault = (maxBytes: number): Fault =>
     data: { rule: 'SIZE' },
   });
 
+async function* withBufferCollection(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of source) {
+    collectBuffers(chunk.length);
+    yield chunk;
+  }
+}
+
 async function* pipeThrough(source: AsyncIterable<Uint8Array>, transform: Transform): AsyncGenerator<Buffer> {
   // On failure, `pipeline` destroys the transform, so the iteration below throws the error.
-  pipeline(source, transform, () => {});
+  pipeline(withBufferCollection(source), transform, () => {});
   yield* transform as AsyncIterable<Buffer>;
 }
 

@@ -84,7 +84,10 @@ export function openHostPathTransport(options: {
     },
     async *read(location, { signal, exclude, allowChanging, hasLargeRecords, onChanged, onNotCaptured, onStall }) {
       const child = await programs.spawnStream(
-        tarCommand(buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location), hasLargeRecords), signal),
+        tarCommand(
+          buildTarCreateArguments(getPayloadHostPath(location), exclude, getPayloadFile(location), hasLargeRecords),
+          signal,
+        ),
       );
       yield* readTar(child, {
         signal,
