@@ -11,6 +11,7 @@ import { docker, Fleet, inspect } from '../e2e/fleet.ts';
 
 const COPIED = 'wlt-quiesce-copied';
 const JOINED = 'wlt-quiesce-joined';
+const REUSED = 'wlt-quiesce-reused';
 const SMALL = 'image: windlass-test/busybox:1, init: true';
 
 /** The service writes while it runs and again when it stops, but not after its restart. */
@@ -29,6 +30,11 @@ if [ ! -e database ]; then
 fi
 touch /tmp/up; exec sleep 9999`;
 
+/** The service writes only when it stops, and only if `/tmp/flush` exists. */
+const IDLE = `
+trap 'if rm /tmp/flush; then echo flushed >/data/file; fi; exit' TERM
+touch /tmp/up; while :; do usleep 50000; done`;
+
 let fleet: Fleet;
 
 async function runOk(...args: string[]): Promise<{ out: string; err: string }> {
@@ -39,12 +45,18 @@ async function runOk(...args: string[]): Promise<{ out: string; err: string }> {
 
 beforeAll(async () => {
   fleet = new Fleet();
-  fleet.owns(COPIED, JOINED);
+  fleet.owns(COPIED, JOINED, REUSED);
   fleet.removeLeftovers();
   fleet.push({
     [`stacks/${COPIED}/compose.yaml`]: `services:
   db:
     { ${SMALL}, network_mode: none, volumes: ["data:/data"], command: [sh, -c, ${JSON.stringify(WRITER)}],
+      healthcheck: { test: test -e /tmp/up, interval: 200ms, retries: 300 } }
+volumes: { data: {} }
+`,
+    [`stacks/${REUSED}/compose.yaml`]: `services:
+  db:
+    { ${SMALL}, network_mode: none, volumes: ["data:/data"], tmpfs: [/tmp], command: [sh, -c, ${JSON.stringify(IDLE)}],
       healthcheck: { test: test -e /tmp/up, interval: 200ms, retries: 300 } }
 volumes: { data: {} }
 `,
@@ -76,6 +88,23 @@ it('archives exactly what the stopped service left behind', async () => {
   expect(manifest.payloads).toMatchObject([{ plainDigest: createHash('sha256').update(direct).digest('hex') }]);
   expect(readdirSync(root)).not.toContain('doomed');
   expect(readdirSync(dirname(root))).toEqual(['_data']);
+});
+
+it('reads a volume again only if it changed, also at the last moment', async () => {
+  const root = docker('volume', 'inspect', '-f', '{{.Mountpoint}}', `${REUSED}_data`);
+  /** Returns whether the backup that follows `script` stored the volume. */
+  async function isReadAfter(script: string): Promise<boolean> {
+    docker('exec', '-w', '/data', `${REUSED}-db-1`, 'sh', '-ec', script);
+    const { out: id, err } = await runOk('backup', REUSED);
+    const { manifest } = JSON.parse((await runOk('backups', 'show', id, '-o', 'json')).out) as { manifest: Manifest };
+    const direct = execFileSync('tar', buildTarCreateArguments(root, []), { maxBuffer: 2 ** 27 });
+    expect(manifest.payloads).toMatchObject([{ plainDigest: createHash('sha256').update(direct).digest('hex') }]);
+    return err.includes('storing the copy of volume data');
+  }
+  expect(await isReadAfter('head -c 40000000 /dev/urandom >large; echo old >file')).toBe(true);
+  expect(await isReadAfter('true')).toBe(false);
+  expect(await isReadAfter('touch -r file /tmp/time; echo new >file; touch -r /tmp/time file')).toBe(true);
+  expect(await isReadAfter('touch /tmp/flush')).toBe(true);
 });
 
 it('restarts services with their hooks and shared namespaces, and repeats no one-shot', async () => {

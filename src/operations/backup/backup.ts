@@ -2,6 +2,7 @@
 
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
+import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -31,7 +32,7 @@ import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
 import { getActiveMove, unquiesceStack } from './quiesce.ts';
-import { readSources, type SourceToRead } from './read-sources.ts';
+import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 
 export interface BackupOptions {
@@ -240,7 +241,25 @@ async function writeArchive(
       const label = `${identity.kind} ${location.name}`;
       return { source, label, identity, exclude, services, plain: restic !== null, store };
     });
-    const { records, restartFault } = await readSources(ctx, {
+    const describeArchive = async (records: readonly PayloadRecord[]) => {
+      const manifest = await buildManifest(ctx, subject, appBackup, {
+        purpose,
+        records,
+        capture,
+        quiesceModes,
+        sealed,
+        engine: swarm?.engine,
+        isFull,
+        writer: createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest)),
+      });
+      for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
+        note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
+      const { bytes } = encodeManifest(
+        swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit) } : manifest,
+      );
+      return { manifest, bytes };
+    };
+    const input: ReadSourcesInput = {
       stack: stack.name,
       project: desired.project,
       payloads,
@@ -251,24 +270,13 @@ async function writeArchive(
       signal,
       note,
       onTransfer,
-    });
+    };
+    const { result, records, restartFault } = await readSources(ctx, input, describeArchive);
+    const { manifest, bytes } = result;
+    // A cancellation ends the wait for the services, so their health is unknown.
+    if (signal.aborted) throw new Fault('CANCELLED', 'the backup was cancelled', { cause: signal.reason });
     await swarm?.assertUnmoved(locations);
     if (restartFault) onRestartFault(restartFault);
-    const manifest = await buildManifest(ctx, subject, appBackup, {
-      purpose,
-      records,
-      capture,
-      quiesceModes,
-      sealed,
-      engine: swarm?.engine,
-      isFull,
-      writer: createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest)),
-    });
-    for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
-      note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
-    const { bytes } = encodeManifest(
-      swarm ? { ...manifest, swarm: swarm.describe(subject.snapshot.revision.commit) } : manifest,
-    );
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
     const archive = await archives.store.putManifest(bytes, archives.sign(bytes));

@@ -53,7 +53,11 @@ export interface ReadSourcesInput extends TransferListeners {
   readonly signal: AbortSignal;
 }
 
-export interface SourcesRead {
+/** Builds what the caller makes of the records. It runs while the services become healthy. */
+type Finish<T> = (records: readonly PayloadRecord[]) => Promise<T>;
+
+export interface SourcesRead<T> {
+  readonly result: T;
   readonly records: readonly PayloadRecord[];
   /** Why a service did not come back. The data is complete all the same. */
   readonly restartFault: Fault | null;
@@ -62,18 +66,22 @@ export interface SourcesRead {
 /** A payload that was not copied in advance cannot be reused after all. */
 class ReuseFailed extends Error {}
 
-export const readSources = (ctx: OperationContext, input: ReadSourcesInput): Promise<SourcesRead> =>
+export const readSources = <T>(
+  ctx: OperationContext,
+  input: ReadSourcesInput,
+  finish: Finish<T>,
+): Promise<SourcesRead<T>> =>
   withTransferMeter(ctx.deps.clock, input, async (report) => {
     const first = new SourceReader(ctx, input, report, true);
     try {
-      return await first.run();
+      return await first.run(finish);
     } catch (error) {
       if (!(error instanceof ReuseFailed)) throw error;
       // A second short stop costs less than a whole read during the first. Every source is read again, because they
       // must all be from the same moment.
       const restartFault = await first.restarting;
       input.note?.(`${error.message}, so the backup starts over and reads all data`);
-      const read = await new SourceReader(ctx, input, report, false).run();
+      const read = await new SourceReader(ctx, input, report, false).run(finish);
       return { ...read, restartFault: read.restartFault ?? restartFault };
     }
   });
@@ -101,7 +109,7 @@ class SourceReader {
     this.#mayReuse = mayReuse;
   }
 
-  async run(): Promise<SourcesRead> {
+  async run<T>(finish: Finish<T>): Promise<SourcesRead<T>> {
     const { stack, project, sources, modes, move, signal, note } = this.#input;
     const started = Promise.withResolvers<void>();
     try {
@@ -125,7 +133,8 @@ class SourceReader {
         await staged.discard();
       }
       await this.#offerForReuse();
-      return { records: sources.map((source) => this.#records.get(source)!), restartFault: await this.restarting };
+      const records = sources.map((source) => this.#records.get(source)!);
+      return { result: await finish(records), records, restartFault: await this.restarting };
     } finally {
       await Promise.allSettled([this.restarting, ...this.#staged.values().map((staged) => staged.discard())]);
     }

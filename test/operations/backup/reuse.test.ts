@@ -61,6 +61,19 @@ async function setUp(settings = '{}') {
   return { sim, archives, control, write, backUp, getBlobPath };
 }
 
+it('stores no archive if it is cancelled while the services come back', async () => {
+  const { sim, archives, backUp } = await setUp();
+  const cancel = new AbortController();
+  const { clock } = sim.deps;
+  const sleep = clock.sleep.bind(clock);
+  clock.sleep = async (ms, signal) => {
+    await sleep(ms, signal);
+    if (archives.read.length > 0) cancel.abort();
+  };
+  await expect(backUp({ signal: cancel.signal })).rejects.toMatchObject({ code: 'CANCELLED' });
+  expect(await sim.deps.archives!.store.list()).toEqual([]);
+});
+
 describe('a second backup', () => {
   it('stops the services, reads nothing and has the same payloads', async () => {
     const { backUp } = await setUp();
