@@ -1,13 +1,13 @@
 // Measures a no-op `windlass plan` of the built program beside a no-op `docker stack deploy` of each stack.
 import { execFileSync } from 'node:child_process';
 import { loadavg } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { waitUntil } from '../test/hosts/processes.ts';
 import { startSwarm } from '../test/hosts/swarm.ts';
 import { BenchFleet } from './fleet.ts';
+import { getProgram } from './program.ts';
 import { median, type Row, round } from './rig.ts';
 
-const ROOT = resolve(import.meta.dirname, '..');
 const RUNS = 5;
 const BUDGET_RATIO = 4;
 const COMPOSE_FILE = `services:
@@ -27,7 +27,7 @@ function measure(work: () => void): number {
 }
 
 export async function benchSwarm(size: number): Promise<readonly Row[]> {
-  execFileSync(process.execPath, [join(ROOT, 'scripts/build.mjs'), '--prepare'], { stdio: ['ignore', 2, 2] });
+  const program = getProgram();
   const swarm = await startSwarm(['manager'], { images: ['windlass-test/busybox:1'] });
   const fleet = new BenchFleet(0);
   try {
@@ -42,9 +42,9 @@ export async function benchSwarm(size: number): Promise<readonly Row[]> {
       WINDLASS_SOURCE: fleet.repo,
       WINDLASS_STATE: join(fleet.dir, 'state'),
     };
-    const run = (program: string, ...args: readonly string[]): string =>
-      execFileSync(program, args, { env, cwd: fleet.dir, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
-    const windlass = (...args: readonly string[]): string => run(join(ROOT, 'dist/main.js'), ...args);
+    const run = (command: string, ...args: readonly string[]): string =>
+      execFileSync(command, args, { env, cwd: fleet.dir, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
+    const windlass = (...args: readonly string[]): string => run(program, ...args);
     const deployAll = (): void => {
       for (const name of names)
         run('docker', 'stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', fleet.projectFile(name), name);
