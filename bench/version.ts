@@ -1,31 +1,31 @@
-// Measures the CLI's startup time with `windlass --version`.
+// Measures the launch of the built program with `windlass --version`.
 import { execFileSync } from 'node:child_process';
-import { resolve } from 'node:path';
+import { getProgram } from './program.ts';
 import { median, type Row, round } from './rig.ts';
 
+const RUNS = 7;
+
+function timeProcess(program: string, ...args: readonly string[]): number {
+  const times = Array.from({ length: RUNS }, () => {
+    const startedAt = performance.now();
+    execFileSync(program, args, { stdio: 'ignore' });
+    return performance.now() - startedAt;
+  });
+  return median(times);
+}
+
 export async function benchVersion(): Promise<Row> {
-  const main = resolve(import.meta.dirname, '../src/main.ts');
-  const times: number[] = [];
-  for (let run = 0; run < 7; run++) {
-    const startedAt = performance.now();
-    execFileSync(process.execPath, [main, '--version'], { stdio: 'ignore' });
-    times.push(performance.now() - startedAt);
-  }
-  const bare: number[] = [];
-  for (let run = 0; run < 5; run++) {
-    const startedAt = performance.now();
-    execFileSync(process.execPath, ['-e', '0'], { stdio: 'ignore' });
-    bare.push(performance.now() - startedAt);
-  }
+  const oursMs = timeProcess(getProgram(), '--version');
+  const peerMs = timeProcess(process.execPath, '-e', '0');
   return {
     bench: 'version',
     kind: 'command',
     stacks: 0,
-    oursMs: round(median(times)),
+    oursMs: round(oursMs),
     peer: 'node -e 0',
-    peerMs: round(median(bare)),
-    ratio: round(median(bare) / median(times)),
+    peerMs: round(peerMs),
+    ratio: round(peerMs / oursMs),
     budgetMs: 150,
-    note: 'median of 7',
+    note: `median of ${RUNS}`,
   };
 }

@@ -16,10 +16,14 @@ const entry = path.join(dist, 'main.js');
 const isPrepare = process.argv.includes('--prepare');
 
 // The shell runs these lines; JavaScript reads each as a string and a comment. Node.js 20 cannot replace its own
-// process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL.
+// process, and a parent process would duplicate Ctrl-C and leave the controller running after a SIGKILL. Starting Node.js
+// only to find the packaged one takes 40 ms, so the shell first tries its usual place.
 const LAUNCHER = `#!/bin/sh
 ':' //; case $(node --version) in v2[4-9].* | v[3-9]?.*) exec node "$0" "$@" ;; esac
-':' //; self=$(readlink -f "$0") && runtime=$(node "\${self%/*}/select-node.js") && exec "$runtime" "$self" "$@"; exit
+':' //; self=$(readlink -f "$0") || exit
+':' //; case $(uname -sm) in 'Linux x86_64') arch=x64 ;; 'Linux aarch64') arch=arm64 ;; *) arch= ;; esac
+':' //; runtime=\${self%/*}/../node_modules/node-linux-$arch/bin/node; [ -x "$runtime" ] && exec "$runtime" "$self" "$@"
+':' //; runtime=$(node "\${self%/*}/select-node.js") && exec "$runtime" "$self" "$@"; exit
 `;
 
 // The cache of compiled code lies beside the code, so that only those who can change the program can change it.

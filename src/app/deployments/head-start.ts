@@ -8,7 +8,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { listInventory } from '../../operations/lifecycle/inventory.ts';
 
 /** Loading blocks the process. For a larger fleet, calls in flight could reach their deadline although the engine answered. */
-const MAX_STACKS = 500;
+const MAX_STACKS = 200;
 
 interface EarlyObservation {
   readonly index: Promise<ObservedIndex>;

@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
+import { isOlderVersion } from '../older-version.ts';
 import {
   createUnreachableFault,
   describeEngine,
@@ -325,10 +326,4 @@ function extractErrorMessage(text: string): string {
   } catch {
     return text.trim();
   }
-}
-
-function isOlderVersion(left: string, right: string): boolean {
-  const [leftMajor = 0, leftMinor = 0] = left.split('.').map(Number);
-  const [rightMajor = 0, rightMinor = 0] = right.split('.').map(Number);
-  return leftMajor === rightMajor ? leftMinor < rightMinor : leftMajor < rightMajor;
 }

@@ -12,6 +12,7 @@ import { ProcessError } from '../../process/process-error.ts';
 import type { Run, RunOutput } from '../../process/run.ts';
 import { toAbortFault } from '../api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment, getDockerConfigDir } from '../api/endpoint.ts';
+import { isOlderVersion } from '../older-version.ts';
 import { readConfigJson } from './config-json.ts';
 import { withCredentialRelay } from './credential-relay.ts';
 import { type ComposeProgram, findComposeProgram, findPlugin } from './find-compose.ts';
@@ -169,7 +170,7 @@ export function openCompose(options: {
 
   async function readVersion(signal?: AbortSignal): Promise<string> {
     const version = (await query(['version', '--short'], '', signal)).trim().replace(/^v/, '');
-    if (version.localeCompare(MIN_COMPOSE_VERSION, 'en', { numeric: true }) < 0)
+    if (isOlderVersion(version, MIN_COMPOSE_VERSION))
       throw new Fault(
         'COMPOSE_MISSING',
         `Docker Compose ${version} is too old: drift detection requires ${MIN_COMPOSE_VERSION} or newer`,
