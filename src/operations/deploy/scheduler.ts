@@ -1,5 +1,5 @@
-// Decides when each stack of a layer starts. A stack holds one of its node's workers from its first step until it
-// settles, so its files and pre hooks are never applied long before its containers are replaced.
+// Decides when each stack of a layer starts. A stack holds one of its node's workers from its first step until its
+// containers have started, so its files and pre hooks are never applied long before its containers are replaced.
 
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Schedule } from '../../engine/fan-out.ts';

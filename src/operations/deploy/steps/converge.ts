@@ -96,6 +96,8 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
           await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          // What follows only verifies the result and makes small repairs, so the next stack can start.
+          run.scheduler.releaseWorker(payload.stack);
           state.stack.editedFiles.delete(payload.stack);
           const reloaded = listReloadMounts(evaluated.resolved.desired);
           if (reloaded) state.stack.reloadedMounts.put(payload.stack, reloaded);

@@ -38,7 +38,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
-      // The stack has returned its worker if it had to settle.
+      // Before its post hooks, the stack has usually returned its worker.
       await run.scheduler.acquireWorker(name, ctx.signal);
       const { evaluated, phases } = await loadDuePhases(ctx, name);
       for (const phase of phases) {
