@@ -272,6 +272,16 @@ describe('payloads on the real engine', () => {
     expect(helpers()).toBe('');
   });
 
+  it('restores trusted attributes through a helper', async () => {
+    const tagged = file('./tagged', 'x', { pax: [['SCHILY.xattr.trusted.origin', 'here']] });
+    createFilledVolume(`${P}-a`, [folder('./'), file('./large', Buffer.alloc(2_000_000, 'text')), tagged]);
+    const { blob, facts } = await read(payloads('host-path'), `${P}-a`);
+    expect(listEntries(blob).get('./tagged')?.attributes).toEqual([['xattr.trusted.origin', 'here']]);
+    await write(payloads('helper-container'), blob, facts, { kind: 'volume', name: `${P}-b` });
+    expect((await read(payloads('host-path'), `${P}-b`)).facts.plainDigest).toBe(facts.plainDigest);
+    expect(helpers()).toBe('');
+  });
+
   it('reports what the Docker archive API cannot capture', async () => {
     createFilledVolume(`${P}-a`);
     const { blob, facts } = await read(payloads('engine-api'), `${P}-a`);
@@ -326,6 +336,10 @@ describe('payloads on the real engine', () => {
     expect(readdirSync(device)).toEqual(['f']);
     rmSync(join(device, 'f'));
     docker('volume', 'rm', `${P}-b`);
+    // Removing such a volume keeps its data, so nothing may be written before the whole blob is checked.
+    const mismatch = { ...facts, plainDigest: '0'.repeat(64) };
+    expect((await catchFault(write(payloads(), blob, mismatch, target))).code).toBe('PAYLOAD_CORRUPT');
+    expect(readdirSync(device)).toEqual([]);
     expect(await write(payloads(), blob, facts, target)).toMatchObject({ way: 'helper-container' });
     expect(readdirSync(device)).toEqual(['f']);
     rmSync(device, { recursive: true });

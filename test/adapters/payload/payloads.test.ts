@@ -668,6 +668,36 @@ describe('writing into a volume', () => {
     expectVolumeRemoved();
   });
 
+  it('reads the blob once', async () => {
+    const { blob, facts } = small();
+    let opens = 0;
+    async function* open() {
+      opens += 1;
+      yield blob;
+    }
+    await payloads().write(open, { kind: 'volume', name: 'fresh' }, { signal: never, expected: facts });
+    expect(opens).toBe(1);
+  });
+
+  it('gives tar nothing of an unsafe entry that follows valid data', async () => {
+    const valid = [data, file('./large', randomBytes(2_000_000)), { path: './l', type: '2', link: OUTSIDE }];
+    const { blob, facts } = recordPayload(buildTar([...valid, file('./l/escaped', 'x')]));
+    const received = join(engine.dir, 'received');
+    const programs = fakeTar(`case "$1" in --create) exec $TAR "$@";; esac\nexec cat >'${received}'`);
+    expect((await catchFault(write(payloads({ programs }), blob, facts))).data['rule']).toBe('ENTRY_THROUGH_LINK');
+    expect(readFileSync(received).includes('./large')).toBe(true);
+    expect(readFileSync(received).includes('escaped')).toBe(false);
+    expectVolumeRemoved();
+  });
+
+  it('checks the rest of the blob after tar has exited at the end marker', async () => {
+    const tar = buildTar([data, file('./f', 'content')]);
+    const { blob, facts } = recordPayload(Buffer.concat([tar, Buffer.alloc(4 * 1024 * 1024)]));
+    const fault = await catchFault(write(payloads(), blob, { ...facts, plainDigest: '0'.repeat(64) }));
+    expect([fault.code, fault.data['rule']]).toEqual(['PAYLOAD_CORRUPT', 'RECORD']);
+    expectVolumeRemoved();
+  });
+
   it('stops decompressing at the recorded size', async () => {
     const { facts } = small();
     const bomb = zstdCompressSync(Buffer.concat([...buildTarBlocks(file('./f', Buffer.alloc(64 * 1024 * 1024))), END]));
