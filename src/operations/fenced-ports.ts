@@ -13,6 +13,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'composeVersion',
         'observe',
         'observeProject',
+        'observeImages',
         'events',
         'resolve',
         'logs',

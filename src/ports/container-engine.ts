@@ -1,7 +1,7 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
 import type { Model, Resources } from '../core/state/desired.ts';
-import type { EngineEvent, Observed, ObservedContainer } from '../core/state/observed.ts';
+import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
 
 export interface EngineInfo {
   readonly id: string;
@@ -90,6 +90,7 @@ export interface ContainerEngine {
   observe(options: ObserveOptions): Promise<Observed>;
   /** Lists only the containers with a project's label, with their details. It does not look for failed port proxies. */
   observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
+  observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;
   /**

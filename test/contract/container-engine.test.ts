@@ -184,6 +184,7 @@ describe.each([
         list.map(({ name, state, health, detail }) => `${name} ${state} ${health} ${detail?.restartCount}`).sort();
       expect(summarize(await world.runtime.observeProject(target.project))).toEqual(summarize(projectContainers));
       expect(await world.runtime.observeProject(`${target.project}-absent`)).toEqual([]);
+      expect((await world.runtime.observeImages()).flatMap(({ tags }) => tags)).toContain('windlass-test/web:1');
       const web = projectContainers
         .filter((container) => container.service === 'web')
         .sort((left, right) => left.number - right.number);

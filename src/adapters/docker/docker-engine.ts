@@ -102,7 +102,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
   );
   const compose = openCompose({ run, environment, host, limits });
   const cache = new ContainerCache(() => clock.nowMs());
-  const { identify, inspect, observe, observeProject, findProject } = createStateReader(
+  const { identify, inspect, observe, observeProject, observeImages, findProject } = createStateReader(
     client,
     cache,
     clock,
@@ -281,6 +281,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     composeVersion: async (signal) => (await compose.identify(signal)).build,
     observe,
     observeProject,
+    observeImages,
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => limitResolves(() => compose.resolve(input)),
     up,

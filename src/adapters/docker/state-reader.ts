@@ -1,7 +1,7 @@
 // Reads the engine's containers, networks, volumes and images, inspecting only containers whose details are not cached.
 
 import { Fault } from '../../core/fault.ts';
-import type { ContainerDetail, Observed, ObservedContainer } from '../../core/state/observed.ts';
+import type { ContainerDetail, Observed, ObservedContainer, ObservedImage } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ObserveOptions } from '../../ports/container-engine.ts';
 import { awaitAll, forEachConcurrently } from '../concurrency.ts';
@@ -37,6 +37,7 @@ export interface StateReader {
   inspect(id: string, signal: AbortSignal | undefined): Promise<ApiInspect | null>;
   observe(input: ObserveOptions): Promise<Observed>;
   observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
+  observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Returns the Compose project of a network or volume as last observed, or an empty string. */
   findProject(kind: 'network' | 'volume', id: string): string;
 }
@@ -105,6 +106,12 @@ export function createStateReader(
       );
   }
 
+  async function observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]> {
+    return (await client.json<readonly ApiImage[]>({ method: 'GET', path: '/images/json', signal })).map(
+      toObservedImage,
+    );
+  }
+
   async function observe(input: ObserveOptions): Promise<Observed> {
     const { signal } = input;
     const atMs = clock.nowMs();
@@ -119,7 +126,7 @@ export function createStateReader(
       ),
       list<readonly ApiNetwork[]>('/networks'),
       list<{ readonly Volumes?: readonly ApiVolume[] | null }>('/volumes'),
-      list<readonly ApiImage[]>('/images/json'),
+      observeImages(signal),
     ]).catch((error: unknown) => {
       // A different engine may be at this address after reconnecting.
       if (error instanceof Fault && error.code === 'ENGINE_UNREACHABLE') identity = null;
@@ -187,11 +194,18 @@ export function createStateReader(
       containers: observed,
       networks: observedNetworks,
       volumes: observedVolumes,
-      images: images.map(toObservedImage),
+      images,
     };
   }
 
-  return { identify, inspect, observe, observeProject, findProject: (kind, id) => owners[kind].get(id) ?? '' };
+  return {
+    identify,
+    inspect,
+    observe,
+    observeProject,
+    observeImages,
+    findProject: (kind, id) => owners[kind].get(id) ?? '',
+  };
 }
 
 function isNotFound(error: unknown): boolean {

@@ -1,11 +1,12 @@
 // Makes a Compose model name the pinned images, so that no container or job gets the image of a tag that has moved.
 
-import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { namePinnedImage } from '../../core/images/pins.ts';
 import { selectImages } from '../../core/images/select-images.ts';
 import type { Model } from '../../core/state/desired.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import { selectSwarmImages } from '../../core/swarm/images.ts';
+import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { EngineObserver } from '../runtime/engine-observer.ts';
@@ -29,14 +30,21 @@ function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {
 }
 
 /** The tags are read when the model is used, because they can move while a deploy pulls or runs its hooks. */
-export function pinResolved(resolved: Resolved, pins: ImagePins, observe: () => Promise<ObservedIndex>): Resolved {
+export function pinResolved(resolved: Resolved, pins: ImagePins, engine: ContainerEngine): Resolved {
   const unpinned = resolved.unpinned ?? resolved;
   return {
     ...unpinned,
     unpinned,
     async model(signal) {
       const model = await unpinned.model(signal);
-      return Object.keys(pins).length === 0 ? model : pinModel(model, pins, await observe());
+      if (Object.keys(pins).length === 0) return model;
+      // A Swarm stack names its images by digest, and its node's own engine may be down.
+      const images = model.swarm ? [] : await engine.observeImages(signal);
+      return pinModel(
+        model,
+        pins,
+        indexObserved({ engineId: '', atMs: 0, containers: [], networks: [], volumes: [], images }),
+      );
     },
   };
 }

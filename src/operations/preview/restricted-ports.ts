@@ -123,6 +123,7 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     info: () => engine.info(signal),
     composeVersion: () => engine.composeVersion(signal),
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
+    observeImages: () => engine.observeImages(signal),
     async resolve(input) {
       assertComposeConfined(input, findTree(input.directory));
       // The faster run needs more memory than the limits of a preview allow for.

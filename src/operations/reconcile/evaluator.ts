@@ -299,7 +299,7 @@ export class StackEvaluator {
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
       snapshot,
-      resolved: pinResolved(resolved, images.pins, () => this.#node.observer.observe('known')),
+      resolved: pinResolved(resolved, images.pins, this.#deps.engine),
       images,
       index,
       ...comparison,

@@ -8,7 +8,7 @@ import { ContainerCache } from '../../../src/adapters/docker/container-cache.ts'
 import { Fault } from '../../../src/core/fault.ts';
 import { parseRawJson, toJs } from '../../../src/core/render/raw-json.ts';
 import { joinSharedNetworks } from '../../../src/core/render/shared-networks.ts';
-import type { ContainerDetail, EngineEvent } from '../../../src/core/state/observed.ts';
+import type { ContainerDetail, EngineEvent, ObservedImage } from '../../../src/core/state/observed.ts';
 import type { ContainerEngine, LogLine } from '../../../src/ports/container-engine.ts';
 import { readScript } from './behaviour.ts';
 import { getServiceImage, invalidProjectFault, readEnvFile, resolveProject } from './compose-config.ts';
@@ -16,6 +16,17 @@ import { simulateDown, simulateStop, simulateUp } from './compose-up.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine-state.ts';
 import { pullSimImage, readSimDigest, removeSimImage } from './images.ts';
 import { CrashError, type SimWorld } from './world.ts';
+
+function listImages(engine: SimWorld['engine']): readonly ObservedImage[] {
+  const tags = new Map<string, string[]>();
+  for (const [tag, id] of engine.tags) tags.set(id, [...(tags.get(id) ?? []), tag]);
+  return [...engine.images.values()].map(({ id, digests, labels }) => ({
+    id,
+    tags: tags.get(id) ?? [],
+    digests,
+    labels,
+  }));
+}
 
 const createGlobalEvent = (action: string, atMs: number): EngineEvent => ({
   kind: 'container',
@@ -189,6 +200,9 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           ),
       ),
 
+    observeImages: (signal) =>
+      call({ method: 'observe', mutating: false, target: 'images', signal }, () => listImages(engine)),
+
     observe: (options) =>
       call({ method: 'observe', mutating: false, target: String(options.inspect), signal: options.signal }, () => {
         const wanted = typeof options.inspect === 'string' ? null : new Set(options.inspect);
@@ -200,8 +214,6 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             .filter((container) => wanted?.has(getProject(container)))
             .flatMap(({ spec }) => spec.shares?.map(({ id }) => id) ?? []),
         );
-        const tags = new Map<string, string[]>();
-        for (const [tag, id] of engine.tags) tags.set(id, [...(tags.get(id) ?? []), tag]);
         return {
           engineId: engine.id,
           atMs: clock.nowMs(),
@@ -228,12 +240,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           volumes: [...engine.volumes.values()].map(({ name, labels }) =>
             toObservedVolume({ Name: name, Labels: labels }),
           ),
-          images: [...engine.images.values()].map(({ id, digests, labels }) => ({
-            id,
-            tags: tags.get(id) ?? [],
-            digests,
-            labels,
-          })),
+          images: listImages(engine),
         };
       }),
 
