@@ -40,6 +40,9 @@ const [directory = '', stacks = '', folders = '', ...nodes] = process.argv.slice
 
 const memory = folders === 'simulated' ? createMemoryFiles() : null;
 
+/** A resync before the first fetch does nothing, and must not count. */
+const inspectedNodes = new Set<string>();
+
 function readCost(since: Cost = { wallMs: 0, cpuMs: 0 }): Cost {
   const { user, system } = process.cpuUsage();
   return { wallMs: performance.now() - since.wallMs, cpuMs: (user + system) / 1_000 - since.cpuMs };
@@ -65,6 +68,7 @@ function openNode(node: string, world: SimWorld): NodePorts {
       async observe(options) {
         const json = JSON.stringify(await engine.observe(options));
         world.clearCalls();
+        if (Array.isArray(options.inspect) && options.inspect.length > 0) inspectedNodes.add(node);
         await sleep(0);
         return JSON.parse(json);
       },
@@ -88,7 +92,8 @@ const worlds = new Map(
   ]),
 );
 const nodePorts = new Map([...worlds].map(([node, world]) => [node, openNode(node, world)]));
-const resyncing = new Set(nodePorts.keys());
+const usedNodes = nodes.length > 0 ? nodes : [LOCAL_NODE];
+const resyncing = new Set(usedNodes);
 let deploys = 0;
 // Otherwise each poll of the activity would search the fleet for a stack on the local node.
 const local = { ...(opened.nodeConnections?.get(LOCAL_NODE) as NodeConnection), isConfigured: true };
@@ -103,7 +108,7 @@ const controller = new Controller({
     process.exit(1);
   },
   onTiming({ kind, node }) {
-    if (kind === 'resync') resyncing.delete(node);
+    if (kind === 'resync' && inspectedNodes.has(node)) resyncing.delete(node);
   },
 });
 
@@ -123,14 +128,13 @@ const countReady = (): number =>
 
 await controller.start();
 await waitUntilIdle();
-while (countReady() < Number(stacks)) await sleep(10 * POLL_MS);
-await waitUntilIdle();
 const start = readCost();
+if (countReady() !== Number(stacks)) throw new Error(`only ${countReady()} of ${stacks} stacks are Ready`);
 
 const resyncs: Cost[] = [];
 for (let count = 0; count < RESYNCS; count++) {
   const before = readCost();
-  for (const node of nodePorts.keys()) resyncing.add(node);
+  for (const node of usedNodes) resyncing.add(node);
   await controller.resync('bench');
   await waitUntilIdle();
   resyncs.push(readCost(before));

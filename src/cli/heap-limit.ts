@@ -3,9 +3,11 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /** How often to check whether a burst of work left the heap oversized. */
-export const HEAP_CHECK_INTERVAL_MS = 30_000;
+const HEAP_CHECK_INTERVAL_MS = 30_000;
 const MAX_RSS_GROWTH = 1.5;
 const BASELINE_DECAY = 0.7;
+/** While the event loop is busier than this, the burst has not ended. */
+const MAX_UTILIZATION = 0.5;
 
 /**
  * By default, V8 sizes its heap by the machine's memory and keeps what a burst of work allocated. A controller runs for
@@ -17,7 +19,12 @@ export function keepHeapSmall(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as NodeJS.GCFunction;
   let baselineBytes = 0;
+  let lastCheck = performance.eventLoopUtilization();
   setInterval(async () => {
+    const { utilization } = performance.eventLoopUtilization(lastCheck);
+    lastCheck = performance.eventLoopUtilization();
+    // This collection takes seconds in a large fleet, and discards compiled code that the running work needs.
+    if (utilization > MAX_UTILIZATION) return;
     // Decay the baseline, because it may have been measured during a burst.
     baselineBytes *= BASELINE_DECAY;
     // Measure RSS: after a burst, V8's pools and off-heap memory are several times the size of the heap.

@@ -1,6 +1,7 @@
 // Runs scheduled backups, one at a time on each node, and applies the `keep` policy after each.
 
 import { asFault, type Fault } from '../core/fault.ts';
+import { listInDeployOrder } from '../core/spec/fleet-index.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
@@ -38,11 +39,13 @@ export class BackupSchedule {
   async queueDue(snapshot: FleetSnapshot | null, node?: string): Promise<void> {
     const { ctx, hint, signal } = this.#options;
     if (!snapshot) return;
-    const { layers, broken } = snapshot.fleet;
-    for (const name of new Set([...layers.flat(), ...broken.keys(), ...listReplacements(ctx.deps).values()])) {
-      if (node !== undefined && getNodeName(name) !== node) continue;
+    const { fleet } = snapshot;
+    const valid = node === undefined ? fleet.layers.flat() : listInDeployOrder(fleet, node);
+    const others = [...fleet.broken.keys(), ...listReplacements(ctx.deps).values()].filter(
+      (name) => node === undefined || getNodeName(name) === node,
+    );
+    for (const name of new Set([...valid, ...others]))
       if (!signal.aborted && (await isBackupDue(ctx, snapshot, name)) && this.#isAvailable(name)) hint(name);
-    }
   }
 
   #isAvailable(stack: string): boolean {

@@ -2,7 +2,7 @@
 // reconciles.
 
 import { asFault } from '../core/fault.ts';
-import { getNodeName } from '../core/state/stack-id.ts';
+import { listInDeployOrder } from '../core/spec/fleet-index.ts';
 import { cleanUpInterruptedDrills, drill } from '../operations/restore/drill/drill.ts';
 import { isDrillDue, updateDrillBackoff } from '../operations/restore/drill/drill-schedule.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
@@ -39,7 +39,7 @@ export class DrillSchedule {
     const { ctx, log, signal } = this.#options;
     await this.#cleanUpOn(node);
     try {
-      for (const name of snapshot.fleet.layers.flat().filter((stack) => getNodeName(stack) === node))
+      for (const name of listInDeployOrder(snapshot.fleet, node))
         if (!signal.aborted && isDrillDue(ctx, snapshot, name) && this.#isReachable(node)) await this.#runDrill(name);
     } catch (error) {
       if (!signal.aborted)

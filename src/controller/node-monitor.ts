@@ -28,9 +28,9 @@ const NAMESPACE_EVENTS = new Set(['start', 'die', 'destroy', 'rename'].map((acti
  */
 const RESYNC_EVENTS =
   /^(network (destroy|connect|disconnect|create)|image (tag|untag|delete|load|pull|import)|container (connected|overflow|unreadable))/;
-/** While this many stacks of a node are queued or running, the resync for such an event waits until they have ended. */
+/** While this many stacks of a node are queued or running, the resync for such an event waits. */
 const MIN_BURST_STACKS = 8;
-const MAX_RESYNC_DELAY_MS = 60_000;
+const BURST_CHECK_MS = 1_000;
 
 export interface NodeListener {
   /** Called when the node answers for the first time, and when an outage ends. */
@@ -97,13 +97,12 @@ export class NodeMonitor {
 
   /** Every deploy causes such events, so a resync for each would evaluate the whole node once per deployed stack. */
   async #resyncAfterBurst(resync: (trigger: string) => Promise<void>, trigger: string): Promise<void> {
-    const { deps, queue, node } = this.#scope;
-    if (queue.countBusy(node) >= MIN_BURST_STACKS) {
-      if (this.#isResyncDeferred) return;
-      this.#isResyncDeferred = true;
-      await waitAtMost(deps.clock, MAX_RESYNC_DELAY_MS, queue.idle(node));
-      this.#isResyncDeferred = false;
-    }
+    const { deps, queue, node, stop } = this.#scope;
+    if (this.#isResyncDeferred) return;
+    this.#isResyncDeferred = true;
+    while (queue.countBusy(node) >= MIN_BURST_STACKS && !stop.aborted)
+      await deps.clock.sleep(BURST_CHECK_MS, stop).catch(() => {});
+    this.#isResyncDeferred = false;
     await resync(trigger);
   }
 

@@ -19,6 +19,9 @@ export const listStacksOnNode = createLookup<LoadedStack>(({ stacks }) =>
   Map.groupBy(stacks.values(), ({ name }) => getNodeName(name)),
 );
 
+/** Lists the IDs of a node's stacks, providers first. */
+export const listInDeployOrder = createLookup<string>(({ layers }) => Map.groupBy(layers.flat(), getNodeName));
+
 /** Lists the stacks that name this one in `integrate` or `dependsOn`. */
 export const listDeclaredDependents = createLookup<string>(({ stacks }) => {
   const dependents = new Map<string, string[]>();
