@@ -6,7 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
-import { listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { isCreatedByRequest, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import type { Detailed, StackInput } from '../call.ts';
 import { fetchFleet } from '../source.ts';
 import { createPlan, type PlanOptions } from './plan.ts';
@@ -42,11 +42,16 @@ export async function evaluateStack(
   name: string,
   acceptedOnly = false,
 ): Promise<StackEvaluation> {
-  const snapshot = await fetchFleet(ctx);
-  const { revisions, observer } = ctx.forStack(name);
+  const applied = ctx.deps.store.applied(name);
   // A stack created by a request is not part of the plan. It is compared with its synthetic commit.
-  if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
-    return requireEvaluation(name, await revisions.evaluate([name], snapshot, await observer.observe([name])));
+  if (applied && isCreatedByRequest(ctx.deps.state, applied)) {
+    const snapshot = await fetchFleet(ctx);
+    const { revisions, observer } = ctx.forStack(name);
+    if (listRequestStacks(ctx.deps, snapshot.fleet).some(({ stack }) => stack === name))
+      return requireEvaluation(name, await revisions.evaluate([name], snapshot, await observer.observe([name])));
+  }
+  // Throws NODE_UNKNOWN, which the plan would only attach to the stack.
+  ctx.forStack(name);
   const { evaluations, rejection } = await createPlan(ctx, [name], { acceptedOnly });
   if (rejection) throw rejection;
   return requireEvaluation(name, evaluations);

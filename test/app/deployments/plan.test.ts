@@ -1,6 +1,7 @@
 // A plan identifies and observes the engine once, however many stacks it has, and starts before the fleet is loaded.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
+import { diffStack } from '../../../src/app/deployments/diff.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
@@ -63,4 +64,11 @@ it('reports an engine whose early observation failed, without waiting for it a s
   const observe = vi.spyOn(sim.deps.engine, 'observe').mockRejectedValue(new Fault('ENGINE_UNREACHABLE', 'down'));
   await expect(plan()).rejects.toMatchObject({ code: 'ENGINE_UNREACHABLE' });
   expect(observe).toHaveBeenCalledOnce();
+});
+
+it('fetches once for the diff of a stack', async () => {
+  const fetch = vi.spyOn(sim.deps.source, 'fetch');
+  const { result } = await sim.run(diffStack(new OperationContext(sim.deps), { stack: 'a' }));
+  expect(result).toMatchObject({ changes: [] });
+  expect(fetch).toHaveBeenCalledOnce();
 });
