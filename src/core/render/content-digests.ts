@@ -29,7 +29,8 @@ export function digestContent(
     if (entry.path === inside) return digestParts(entry.mode, entry.oid);
     if (inside === '' || entry.path.startsWith(`${inside}/`)) under.push(entry.path, entry.mode, entry.oid);
   }
-  return under.length === 0 ? null : digestParts(...under);
+  // The digest equals that of the separate parts, of which a large folder has too many for one call.
+  return under.length === 0 ? null : digestParts(under.join('\0'));
 }
 
 /**

@@ -80,13 +80,16 @@ export class Resolver {
     const cached = await this.#cache.get(request, this.#cache.digestInput(request, this.#composeVersion));
     const result = cached && !(mint && cached.unminted.length > 0) ? cached : (await run()).result;
     this.hostWatch.add(stack.name, Object.entries(result.fingerprints));
+    // The cache keeps a model under the result that came with it.
+    let latest = result;
     const loadModel = async (signal?: AbortSignal): Promise<Model> => {
-      const model = this.#cache.getModel(result);
+      const model = this.#cache.getModel(latest);
       if (model) return model;
       const fresh = await run({ secretUse: closed ? 'closed' : 'open', signal });
       const wasEdited = JSON.stringify(fresh.result.fingerprints) !== JSON.stringify(result.fingerprints);
       if (wasEdited && !closed && fresh.result.planDigest !== result.planDigest)
         throw new Fault('PLAN_STALE', `a host file of stack ${stack.name} changed after the stack was planned`);
+      latest = fresh.result;
       return fresh.model;
     };
     const { state } = this.#deps;
