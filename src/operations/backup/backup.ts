@@ -34,6 +34,7 @@ import { planCapture } from './capture/plan-capture.ts';
 import { getActiveMove, unquiesceStack } from './quiesce.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
+import { type StoredProject, storeProject } from './store-project.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;
@@ -226,6 +227,10 @@ async function writeArchive(
       ? new ReusablePayloads(deps, archives.own ?? archives.store, stack.name, isFull)
       : null;
   const writtenDigests: string[] = [];
+  const writer = createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest));
+  let storingProject: Promise<StoredProject> | undefined;
+  const startStoringProject = (): Promise<StoredProject> =>
+    (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));
   try {
     const sources = captured.map(({ source, location, identity, exclude, services }): SourceToRead => {
       const restic = inRestic.has(source) ? repository : null;
@@ -249,8 +254,8 @@ async function writeArchive(
         quiesceModes,
         sealed,
         engine: swarm?.engine,
-        isFull,
-        writer: createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest)),
+        writer,
+        project: await startStoringProject(),
       });
       for (const { key } of listVolumesToCreate(manifest).filter(isStoredOutsideDocker))
         note(`volume ${key} is stored outside Docker: restoring it in place needs \`archives.helperImage\``);
@@ -270,6 +275,7 @@ async function writeArchive(
       signal,
       note,
       onTransfer,
+      onDowntimeEnd: () => void startStoringProject().catch(() => {}),
     };
     const { result, records, restartFault } = await readSources(ctx, input, describeArchive);
     const { manifest, bytes } = result;
@@ -301,6 +307,7 @@ async function writeArchive(
     throw error;
   } finally {
     repository?.close();
+    await storingProject?.catch(() => {});
     // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
     await archives.store.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
   }

@@ -1,14 +1,7 @@
-// Builds a backup's manifest and stores the project files and encrypted secrets that it references.
+// Builds a backup's manifest and stores the encrypted secrets that it references.
 
-import {
-  type FileRecord,
-  MANIFEST_VERSION,
-  type Manifest,
-  type ManifestVar,
-  UNPACKED_VERSION,
-} from '../../core/archive/manifest.ts';
+import { MANIFEST_VERSION, type Manifest, type ManifestVar, UNPACKED_VERSION } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
@@ -24,12 +17,11 @@ import type { SealedFile } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
-import { withoutOmittedFiles } from '../resolve/paths.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { type BlobWriter, readLastManifest } from './blob-writer.ts';
+import type { BlobWriter } from './blob-writer.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
 import { describeDataOrigin } from './data-origin.ts';
-import { type GitFile, storeGitFiles } from './project-files.ts';
+import type { StoredProject } from './store-project.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
 
@@ -46,34 +38,14 @@ export async function buildManifest(
     /** The engine whose version is recorded, if not that of the stack's node. */
     readonly engine?: Dependencies['engine'] | undefined;
     readonly writer: BlobWriter;
-    /** Set if no pack of the last backup may be reused. */
-    readonly isFull: boolean;
+    readonly project: StoredProject;
   },
 ): Promise<Manifest> {
   const { deps } = ctx;
-  const { source, clock, settings } = deps;
+  const { clock, settings } = deps;
   const { stack, snapshot, resolved } = subject;
   const { desired } = resolved;
-  const { writer, records, capture } = contents;
-  const { put } = writer;
-  const gitFiles: GitFile[] = [];
-  for (const { path, mode, oid } of withoutOmittedFiles(stack, desired).files) {
-    if (path.startsWith(SEALED_PREFIX))
-      throw new Fault('USAGE', `cannot archive ${path}: ${SEALED_PREFIX} is reserved; rename the folder`);
-    // A restore regenerates the Stack document, so a copy in stacks/ would declare the stack twice.
-    const isDocument =
-      path === stack.place.file &&
-      /^stacks\/[^/]+$/.test(path) &&
-      stack.layout.kind === 'compose' &&
-      !stack.layout.files.includes(path);
-    if (mode !== '160000' && !isDocument && !contents.sealed.has(path)) gitFiles.push({ path, mode, oid });
-  }
-  const readLast = async () => (contents.isFull ? null : readLastManifest(deps, stack.name));
-  const stored = await storeGitFiles(source, gitFiles, writer, async () => (await readLast())?.packedFiles);
-  const files = [...stored.records];
-  for (const [path, { mode, ciphertext }] of contents.sealed)
-    files.push({ path: SEALED_PREFIX + path, mode: mode as FileRecord['mode'], blob: await put(ciphertext) });
-  const app = await archiveApp(deps, snapshot, stack, writer, readLast);
+  const { writer, project, records, capture } = contents;
   const usesHost = deps.hostFiles.overlay !== null || contents.sealed.size > 0;
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
@@ -91,7 +63,7 @@ export async function buildManifest(
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: stored.packed || app?.packedSource ? MANIFEST_VERSION : UNPACKED_VERSION,
+    version: project.packedFiles || project.app?.packedSource ? MANIFEST_VERSION : UNPACKED_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],
@@ -111,7 +83,7 @@ export async function buildManifest(
             files: [...stack.layout.files],
             profiles: [...stack.layout.profiles],
           },
-    app,
+    ...project,
     vars: Object.fromEntries(
       Object.entries(stack.vars).map(([name, value]) => [name, toManifestVar(stack, name, minted.get(name) ?? value)]),
     ),
@@ -124,8 +96,6 @@ export async function buildManifest(
         return [plug, { provider, app: layout?.kind === 'app' ? layout.app.name : null }];
       }),
     ),
-    files,
-    ...(stored.packed ? { packedFiles: stored.packed } : {}),
     images: desired.services.map((service) => {
       const pin = deployedImages[service.name];
       // A manager's own images say nothing about what the other nodes run.
@@ -143,7 +113,7 @@ export async function buildManifest(
     ...(privateData?.paths?.length ? { privatePaths: [...privateData.paths] } : {}),
     ...(await describeDataOrigin(deps, stack.name, capture, boot.kind === 'double')),
     owners: desired.owners.map(({ volume, mode, uid, gid }) => ({ volume, mode, uid, gid })),
-    vault: await sealVaultValues(deps, subject, put),
+    vault: await sealVaultValues(deps, subject, writer.put),
     boot,
     restoreJobs: [...(appBackup?.restore ?? [])],
     quiesced: [...contents.quiesceModes].map(([service, how]) => ({ service, how })),
@@ -198,31 +168,6 @@ function withMintExpressions(
 ): Record<string, unknown> {
   if (minted.size === 0) return document;
   return { ...document, vars: { ...(document['vars'] as Record<string, unknown>), ...Object.fromEntries(minted) } };
-}
-
-async function archiveApp(
-  deps: Dependencies,
-  snapshot: FleetSnapshot,
-  stack: LoadedStack,
-  writer: BlobWriter,
-  readLast: () => Promise<Manifest | null>,
-): Promise<Manifest['app']> {
-  if (stack.layout.kind !== 'app') return null;
-  const { app } = stack.layout;
-  const described = { name: app.name, version: app.version, catalog: { origin: app.origin, directory: app.directory } };
-  if (app.origin === 'bundled') {
-    const source: FileRecord[] = [];
-    for (const [path, text] of Object.entries(deps.settings.bundled))
-      if (path.startsWith(`${app.name}/`))
-        source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
-    return { ...described, source };
-  }
-  const files = snapshot.listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
-    !isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000' ? [{ path, mode, oid }] : [],
-  );
-  const findPrevious = async () => (await readLast())?.app?.packedSource;
-  const { records, packed } = await storeGitFiles(deps.source, files, writer, findPrevious);
-  return { ...described, source: [...records], ...(packed ? { packedSource: packed } : {}) };
 }
 
 /** The manifest records only a secret's vault location, never its value or a hash of it. */

@@ -51,6 +51,8 @@ export interface ReadSourcesInput extends TransferListeners {
   /** The ID of a move. The services then stay stopped. */
   readonly move: string | undefined;
   readonly signal: AbortSignal;
+  /** Called once other work no longer delays the services, and again if the backup starts over. */
+  readonly onDowntimeEnd?: () => void;
 }
 
 /** Builds what the caller makes of the records. It runs while the services become healthy. */
@@ -126,6 +128,7 @@ class SourceReader {
         if (move === undefined) this.restarting = restartQuiesced(this.#ctx, stack, options);
         await Promise.race([started.promise, this.restarting]);
       }
+      this.#input.onDowntimeEnd?.();
       // The services become healthy meanwhile.
       for (const [source, payload] of this.#reused) await this.#reuse(source, payload);
       for (const [source, staged] of this.#staged) {
