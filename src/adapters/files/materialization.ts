@@ -275,9 +275,14 @@ export class Materialization {
     if (staged.length === 0) return;
     const folder = await this.#openOrCreate(path);
     try {
-      for (const entry of staged)
+      const place = async (entry: StagedWrite): Promise<void> => {
         if (!(await this.#skipIfBlocked([entry.file], () => this.#place(folder, entry))))
           await unlinkIfExists(folder.entryPath(entry.copy));
+      };
+      // New files are independent of each other, while replaced ones may share the folders of their saved copies.
+      const isNew = ({ existing }: StagedWrite): boolean => existing === null;
+      if (staged.every(isNew)) await forEachConcurrently(staged, WRITE_CONCURRENCY, place);
+      else for (const entry of staged) await place(entry);
       if (this.#isDurable) await folder.sync();
     } finally {
       await folder.close();
