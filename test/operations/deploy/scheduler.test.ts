@@ -77,13 +77,13 @@ it('leaves no trace of the stacks that had no worker when the apply was stopped'
     expect([getRun(name), sim.deps.store.attempt(name), sim.deps.store.written(name)]).toEqual([undefined, null, {}]);
 });
 
-it('resolves each stack once, and lists all containers about once for it', async () => {
+it('resolves each stack once, and lists all containers only before and after its converge', async () => {
   declare(listNames(20));
   const resolve = vi.spyOn(sim.deps.engine, 'resolve');
   const observe = vi.spyOn(sim.deps.engine, 'observe');
   expect(await apply()).toBe(0);
   expect(resolve).toHaveBeenCalledTimes(20);
-  expect(observe.mock.calls.length).toBeLessThanOrEqual(25);
+  expect(observe.mock.calls.length).toBeLessThanOrEqual(2 * 20 + 3);
 });
 
 const flush = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
