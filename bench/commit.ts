@@ -10,7 +10,7 @@ import { compareTimes, measureMs, median, type Row } from './rig.ts';
 
 const SMALL_FLEET = 10;
 const WARM_UP_RUNS = 2;
-const RUNS = 9;
+const RUNS = 7;
 const REPORT_TIMEOUT_MS = 120_000;
 /** Lets the resyncs that follow the engine events of a deploy end. */
 const REST_MS = 400;

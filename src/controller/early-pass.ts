@@ -5,10 +5,12 @@ import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import { listAffectedStacks } from '../core/plan/affected-stacks.ts';
 import type { LoadedFleet } from '../core/spec/loaded.ts';
 import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
+import { listDeclaredNames, listDeclaredPorts } from '../operations/reconcile/port-and-name-claims.ts';
 import { filterOutgoing, findClaimConflicts } from '../operations/reconcile/port-and-name-conflicts.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { isLocked } from '../state/leases.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { NodeScope } from './scope.ts';
@@ -70,21 +72,29 @@ export class EarlyPass {
 
   /** Returns the stacks that it has queued. */
   async #run(snapshot: FleetSnapshot, names: readonly string[], trigger: string): Promise<readonly string[]> {
-    const { revision, queue } = this.#scope;
+    const { deps, revision, queue } = this.#scope;
     const { monitor, dispatcher, onEvaluated } = this.#parts;
     const pass = dispatcher.beginPass(snapshot, trigger);
+    const undisturbed = names.filter(
+      (name) => !queue.isBusy(name) && !isLocked(deps, name) && pass.restoring.length === 0,
+    );
     const evaluations = await this.#evaluate(snapshot, names).catch((error: unknown) => {
       monitor.reportUnobservable(error);
       return null;
     });
-    if (!evaluations || revision.snapshot !== snapshot || !monitor.isReachable) return [];
+    if (!evaluations?.[0] || revision.snapshot !== snapshot || !monitor.isReachable) return [];
     for (const name of names) {
       dispatcher.conflicts.delete(name);
       // A running reconcile reports on an older commit.
       if (queue.isBusy(name)) queue.hint(name, trigger);
     }
     const due = dispatcher.reportIdle(pass, evaluations);
-    dispatcher.queue(pass, due);
+    // A reconcile also observes and then resolves, so this observation is as recent as its own would be.
+    monitor.shareObservation(
+      evaluations[0].index,
+      undisturbed.filter((name) => !queue.hasEndedSince(name, pass.mark)),
+      () => dispatcher.queue(pass, due),
+    );
     this.#handled = new Set(names);
     this.#baseline = snapshot.fleet;
     onEvaluated();
@@ -110,6 +120,9 @@ export class EarlyPass {
     const names = evaluations.map(({ name }) => name);
     const providers = evaluations.flatMap(({ dependencies }) => dependencies.map(({ stack }) => stack));
     if (providers.some((provider) => owns(provider) && !names.includes(provider))) return true;
+    const hasClaims = ({ resolved: { desired } }: EvaluatedStack): boolean =>
+      listDeclaredPorts(desired).length > 0 || listDeclaredNames(desired).length > 0;
+    if (!evaluations.some(hasClaims)) return false;
     // The engine does not show the ports and names of a stack that is stopped or not deployed yet.
     const projects = ctx.evaluator.listKnownProjects(fleet);
     const claimants = projects.map((desired) => ({ name: desired.stack, resolved: { desired } }));

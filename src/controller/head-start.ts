@@ -7,7 +7,7 @@ import { waitAtMost } from './wait.ts';
 /** Work that takes longer is waiting for a remote, an image or a hook, and does not need the thread. */
 const MAX_HEAD_START_MS = 500;
 /** How many stacks a resync handles between two pauses. */
-const SLICE_SIZE = 32;
+const SLICE_SIZE = 16;
 
 export class HeadStart {
   readonly #clock: Clock;

@@ -55,6 +55,8 @@ export class NodeMonitor {
   /** For each stack, the external containers whose namespaces it shares, as of the last resync. */
   #externalContainers: ReadonlyMap<string, readonly string[]> = new Map();
 
+  #shared: { readonly index: ObservedIndex; readonly stacks: readonly string[] } | null = null;
+
   constructor(scope: NodeScope, fleetStatus: FleetStatus, listener: NodeListener) {
     this.#scope = scope;
     this.#fleetStatus = fleetStatus;
@@ -184,8 +186,19 @@ export class NodeMonitor {
     else this.swarm.report(null);
   }
 
+  /** The reconciles of these stacks that `start` starts synchronously use `index`. All later ones observe the engine. */
+  shareObservation(index: ObservedIndex, stacks: readonly string[], start: () => void): void {
+    this.#shared = { index, stacks };
+    try {
+      start();
+    } finally {
+      this.#shared = null;
+    }
+  }
+
   /** Returns null, and reports the outage, if the stack's half of the node cannot be observed. */
   async observeStack(stack: string): Promise<ObservedIndex | null> {
+    if (this.#shared?.stacks.includes(stack)) return this.#shared.index;
     try {
       const index = assumeEmptyEngine(await this.observe([stack]));
       if (!this.isUnobserved(stack, index.observed)) return index;

@@ -1,5 +1,5 @@
 // The stacks that a commit changes go ahead of the resync, and no check across the fleet is lost by that.
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
@@ -76,6 +76,17 @@ it.each([
   expect(revisions).toEqual([before, before, before]);
   expect([...idle, 'shop', name].map((other) => readReady(other)?.revision)).toEqual(Array(5).fill(commit));
   expect(readReady(name)?.status).toBe('True');
+});
+
+it('lists the containers once for the evaluation of a changed stack, and once more after writing its files', async () => {
+  const { sim, listeners, push } = await startFleet({ [composeFile('shop')]: compose(1) });
+  const observe = vi.spyOn(sim.deps.engine, 'observe');
+  let calls = 0;
+  listeners.onConverge = () => {
+    calls = observe.mock.calls.length;
+  };
+  await push({ [composeFile('shop')]: compose(2) });
+  expect(calls).toBe(2);
 });
 
 it('converges a second commit before the resync of the first has ended', async () => {
