@@ -94,6 +94,9 @@ export interface WriteTarOptions {
   readonly stallMs: number;
 }
 
+/** The pipe holds less than one chunk. Without a queue, tar and the source would wait for each other in turn. */
+const MAX_QUEUED_BYTES = 1024 * 1024;
+
 /** Pipes an uncompressed tar into `child`. An error from the source takes precedence over the child's. */
 export async function writeTar(
   child: StreamedChild,
@@ -106,7 +109,9 @@ export async function writeTar(
   try {
     for await (const chunk of bytes) {
       if (child.stdin.destroyed) break;
-      if (!child.stdin.write(chunk)) await withStallTimeout(waitForDrain(child), options.stallMs, activity);
+      child.stdin.write(chunk);
+      if (child.stdin.writableLength >= MAX_QUEUED_BYTES)
+        await withStallTimeout(waitForDrain(child), options.stallMs, activity);
     }
     child.stdin.end();
     await withStallTimeout(

@@ -5,6 +5,8 @@ import { Fault } from '../../core/fault.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 
 const BLOCK_BYTES = 256 * 1024;
+/** Keeps the decompressor supplied while the source is read and hashed. */
+const READ_AHEAD = { writableHighWaterMark: 1024 * 1024 };
 
 /** Errors from `plain` are passed on unchanged. */
 export async function* compressZstd(plain: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
@@ -28,6 +30,7 @@ export async function* compressZstd(plain: AsyncIterable<Uint8Array>): AsyncGene
 export async function* decompressZstd(blob: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Buffer> {
   const zstd = createZstdDecompress({
     chunkSize: BLOCK_BYTES,
+    ...READ_AHEAD,
     // Windlass writes frames with a 2^21 window. The limit stops a crafted frame from exhausting memory.
     params: { [constants.ZSTD_d_windowLogMax]: 24 },
   });
