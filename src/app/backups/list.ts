@@ -15,6 +15,12 @@ export interface ArchiveFilter extends StoreInput {
   readonly stack?: string | undefined;
 }
 
+export interface ShowArchiveInput extends StoreInput {
+  readonly id: string;
+  /** Makes the result's manifest list the packed files too, which reads their packs. */
+  readonly allFiles?: boolean;
+}
+
 export type ArchiveSummary = ListedArchive['listed'] & Omit<ListedArchive, 'listed'>;
 
 export interface ArchiveDescription {
@@ -36,7 +42,7 @@ export async function listArchives(
 /** Here and in the other backup methods, an archive's ID may be shortened to a unique prefix. */
 export async function showArchive(
   ctx: OperationContext,
-  { store, id }: StoreInput & { readonly id: string },
+  { store, id, allFiles }: ShowArchiveInput,
 ): Promise<Detailed<ArchiveDescription, ParsedArchive | ParsedGroup>> {
   const catalog = new ArchiveCatalog(ctx.deps, store);
   const { read, signedBy } = await catalog.show(await catalog.find(id));
@@ -44,5 +50,6 @@ export async function showArchive(
     read.kind === 'archive'
       ? markPartial(read.manifest)
       : ((await catalog.list()).find(({ listed }) => listed.id === read.id) ?? {});
-  return { result: { id: read.id, signedBy, ...(partial ? { partial } : {}), manifest: read.manifest }, details: read };
+  const manifest = allFiles && read.kind === 'archive' ? await catalog.listPackedFiles(read.manifest) : read.manifest;
+  return { result: { id: read.id, signedBy, ...(partial ? { partial } : {}), manifest }, details: read };
 }

@@ -126,8 +126,8 @@ export async function connectServices(
       list: ({ stack, store }) => get(['backups'], { stack, store }),
       coverage: ({ stack }) => get(['backups', 'coverage'], { stack }),
       replicas: () => get(['backups', 'replicas']),
-      async show({ id, store }) {
-        const query = { store };
+      async show({ id, store, allFiles }) {
+        const query = { store, ...(allFiles && { allFiles }) };
         const { result, details } = await get<Detailed<ArchiveDescription, ArchiveDetailsJson>>(
           ['cli', 'backups', id],
           query,

@@ -1,7 +1,7 @@
 // Lists, shows, verifies, prunes, exports and imports the archives of one store.
 
 import { type BackupContents, findLastBeforeLoss } from '../../core/archive/lost-data.ts';
-import { type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
+import { type Manifest, type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
 import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
@@ -15,6 +15,7 @@ import { GROUP_BACKUP_EXPIRY_MS } from '../backup/backup-group.ts';
 import { getBackupSettings } from '../backup/backup-settings.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { withPackedFilesListed } from './packed-files.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
 import { clearVerification, markAffectedArchives, markVerified } from './verification-records.ts';
 
@@ -126,8 +127,18 @@ export class ArchiveCatalog {
 
   /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
   async show(id: string): Promise<{ readonly read: ParsedArchive | ParsedGroup; readonly signedBy: string }> {
-    const { bytes, signature } = await (this.#isReplica ? this.#archiveStore : this.#archives.store).manifest(id);
+    const { bytes, signature } = await this.#storeToShow.manifest(id);
     return { read: readManifest(bytes), signedBy: this.#archives.check(bytes, signature) };
+  }
+
+  /** Reads the archive's packs, and throws if one is missing or damaged. */
+  listPackedFiles(manifest: Manifest): Promise<Manifest> {
+    return withPackedFilesListed(this.#storeToShow, manifest);
+  }
+
+  /** The main store falls back to its replicas. */
+  get #storeToShow(): ArchiveStore {
+    return this.#isReplica ? this.#archiveStore : this.#archives.store;
   }
 
   /** Checks every digest and records the result. Throws if it cannot find out which archives share a damaged blob. */

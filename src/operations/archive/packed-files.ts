@@ -1,6 +1,7 @@
 // Reads the project files that an archive keeps in packs.
+import { sha256Hex } from '../../core/archive/canonical-json.ts';
 import { MAX_PACK_BYTES, type PackedFile, unpackFiles } from '../../core/archive/file-pack.ts';
-import type { BlobRef, PackedFiles } from '../../core/archive/manifest.ts';
+import type { BlobRef, FileRecord, Manifest, PackedFiles } from '../../core/archive/manifest.ts';
 import { computeBlobOid } from '../../core/blob-oid.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
@@ -19,24 +20,60 @@ async function readPack(store: ArchiveStore, pack: BlobRef, signal?: AbortSignal
   return unpackFiles(await readArchiveBlob(store, digest, sizeBytes, signal));
 }
 
-/** Reads every pack. The caller must check that the paths are safe. */
-export async function listPackedFiles(
+async function mapPackedFiles<T>(
   store: ArchiveStore,
   { packs, count }: PackedFiles,
-  signal: AbortSignal,
-): Promise<readonly SyntheticFile[]> {
-  const files: SyntheticFile[] = [];
+  describe: (file: PackedFile, pack: BlobRef) => T,
+  signal?: AbortSignal,
+): Promise<readonly T[]> {
+  const files: T[] = [];
   for (const pack of packs) {
-    for (const { path, mode, bytes } of await readPack(store, pack, signal)) {
+    for (const file of await readPack(store, pack, signal)) {
+      const { path, bytes } = file;
       if (bytes.length > MAX_PROJECT_FILE_BYTES)
         throw new Fault('ARCHIVE_INVALID', `the archived project file ${path} is too large: ${bytes.length} bytes`);
-      files.push({ path, mode, oid: computeBlobOid(bytes), blob: pack, isPacked: true });
+      files.push(describe(file, pack));
     }
     if (files.length > count) break;
   }
   if (files.length !== count)
     throw new Fault('ARCHIVE_INVALID', `the packs do not hold the ${count} project files that the manifest lists`);
   return files;
+}
+
+/** Reads every pack. The caller must check that the paths are safe. */
+export const listPackedFiles = (
+  store: ArchiveStore,
+  packed: PackedFiles,
+  signal: AbortSignal,
+): Promise<readonly SyntheticFile[]> =>
+  mapPackedFiles<SyntheticFile>(
+    store,
+    packed,
+    ({ path, mode, bytes }, blob) => ({ path, mode, oid: computeBlobOid(bytes), blob, isPacked: true }),
+    signal,
+  );
+
+/**
+ * Adds the packed files to `files` and `app.source`, where scripts expect every file. The result is only for display,
+ * because the digests of these files name no blob in the store.
+ */
+export async function withPackedFilesListed(store: ArchiveStore, manifest: Manifest): Promise<Manifest> {
+  const toRecord = ({ path, mode, bytes }: PackedFile): FileRecord => ({
+    path,
+    mode,
+    blob: { digest: sha256Hex(bytes), sizeBytes: bytes.length },
+  });
+  const listAll = async (packed: PackedFiles | undefined, listed: readonly FileRecord[]) => [
+    ...(packed ? await mapPackedFiles(store, packed, toRecord) : []),
+    ...listed,
+  ];
+  const { packedFiles, files, app } = manifest;
+  return {
+    ...manifest,
+    files: await listAll(packedFiles, files),
+    app: app && { ...app, source: await listAll(app.packedSource, app.source) },
+  };
 }
 
 /** Keeps the last few packs in memory while their files are being read. */

@@ -57,7 +57,7 @@ export const CLI_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/cli/backups/{archive}',
     summary: 'Show an archive, with the details of the text output',
-    query: { store },
+    query: { store, allFiles: flag('List the packed files too, which reads their packs.') },
     cost: 'inspect',
     async handle({ app, params, query }) {
       const { result, details } = await app.backups.show({ id: params['archive'] ?? '', ...query });

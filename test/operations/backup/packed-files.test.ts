@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DirStore } from '../../../src/adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../../../src/adapters/archive/export-import.ts';
-import { canonicalBytes } from '../../../src/core/archive/canonical-json.ts';
+import { showArchive } from '../../../src/app/backups/list.ts';
+import { canonicalBytes, sha256Hex } from '../../../src/core/archive/canonical-json.ts';
 import { FilePacker } from '../../../src/core/archive/file-pack.ts';
 import { encodeGroup, readManifest } from '../../../src/core/archive/manifest.ts';
 import { SEALED_PREFIX } from '../../../src/core/archive/sealed-path.ts';
@@ -64,6 +65,23 @@ describe('an archive of many project files', () => {
     expect(() => readManifest(canonicalBytes({ ...manifest, version: 4 }))).toThrow(
       expect.objectContaining({ code: 'ARCHIVE_HOSTILE' }),
     );
+  });
+
+  it('lists every file on request, and is otherwise shown without its packs', async () => {
+    const world = await deploy(SITE);
+    const { id, manifest } = await backUp(world);
+    const files = Object.entries(SITE)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([path, text]) => ({
+        path,
+        mode: '100644',
+        blob: { digest: sha256Hex(Buffer.from(text)), sizeBytes: text.length },
+      }));
+    expect((await showArchive(world.ctx, { id, allFiles: true })).result.manifest).toEqual({ ...manifest, files });
+
+    rmSync(join(world.sim.dir, 'archives/blobs'), { recursive: true });
+    expect((await showArchive(world.ctx, { id })).result.manifest).toEqual(manifest);
+    expect((await faultOf(showArchive(world.ctx, { id, allFiles: true }))).code).toBe('ARCHIVE_MISSING');
   });
 
   it('reuses the packs only while they are intact and hold the same files', async () => {
@@ -133,6 +151,10 @@ describe('an archive of many project files', () => {
     });
     const [pg, api] = [await backUp(world, 'pg'), await backUp(world, 'api')];
     expect(pg.manifest.app).toMatchObject({ source: [], packedSource: { packs: expect.any(Array) } });
+    expect((await showArchive(world.ctx, { id: pg.id, allFiles: true })).result.manifest).toHaveProperty(
+      'app.source.length',
+      pg.manifest.app!.packedSource!.count,
+    );
     const { bytes } = encodeGroup({
       format: 'windlass-group',
       version: 1,

@@ -172,7 +172,8 @@ export const show: Command = {
   flags: { store: STORE_FLAG },
   async run({ io, json, flags, args, openServices }) {
     const app = await openServices('state');
-    const { result, details: read } = await app.backups.show({ store: textFlag(flags, 'store'), id: args[0] ?? '' });
+    const input = { store: textFlag(flags, 'store'), id: args[0] ?? '', allFiles: json };
+    const { result, details: read } = await app.backups.show(input);
     const { signedBy } = result;
     if (json) {
       io.json(result);
