@@ -31,6 +31,8 @@ const RESYNC_EVENTS =
 /** While this many stacks of a node are queued or running, the resync for such an event waits. */
 const MIN_BURST_STACKS = 8;
 const BURST_CHECK_MS = 1_000;
+/** Slow hooks or backups can keep a node busy for hours, and the event may be the only sign of drift. */
+const MAX_BURST_WAIT_MS = 60_000;
 
 export interface NodeListener {
   /** Called when the node answers for the first time, and when an outage ends. */
@@ -102,7 +104,8 @@ export class NodeMonitor {
     const { deps, queue, node, stop } = this.#scope;
     if (this.#isResyncDeferred) return;
     this.#isResyncDeferred = true;
-    while (queue.countBusy(node) >= MIN_BURST_STACKS && !stop.aborted)
+    const deadlineMs = deps.clock.nowMs() + MAX_BURST_WAIT_MS;
+    while (queue.countBusy(node) >= MIN_BURST_STACKS && deps.clock.nowMs() < deadlineMs && !stop.aborted)
       await deps.clock.sleep(BURST_CHECK_MS, stop).catch(() => {});
     this.#isResyncDeferred = false;
     await resync(trigger);

@@ -3,12 +3,14 @@
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { assumeEmptyEngine } from '../core/diff/partial-observation.ts';
 import type { Fault } from '../core/fault.ts';
+import { listAffectedStacks } from '../core/plan/affected-stacks.ts';
 import { deleteUndeclaredStatus } from '../operations/lifecycle/delete-undeclared-status.ts';
 import { findAllHandovers } from '../operations/reconcile/blocked-renames.ts';
 import type { StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
 import { listOutgoingStacks } from '../operations/reconcile/prune.ts';
 import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { EarlyPass } from './early-pass.ts';
@@ -118,6 +120,8 @@ export class Resync {
     monitor.trackExternalContainers(evaluations);
     const { outage } = monitor;
     const due: StackEvaluation[] = [];
+    // A stack that is skipped because it is busy may be idle again by the last slice.
+    const skipped = new Set<string>();
     for await (const group of headStart.slice(evaluations)) {
       // The stacks are Unknown now, and the end of the outage starts another resync.
       if (monitor.outage && !outage) return;
@@ -126,12 +130,14 @@ export class Resync {
       );
       // An early pass may have reported on a newer commit meanwhile.
       const current = observed.filter(({ name }) => revision.snapshot === snapshot || !this.#early.hasHandled(name));
+      for (const { name } of current) if (queue.isBusy(name)) skipped.add(name);
       due.push(...this.#dispatcher.reportIdle(pass, current));
     }
+    if (this.#hasChangedSince(snapshot, due)) return;
     // A running reconcile reports on an older commit. That includes the error of a commit that has been reverted since.
     if (this.#lastCommit !== snapshot.revision.commit)
       for (const { name } of evaluations)
-        if (queue.isBusy(name) && !this.#early.hasHandled(name)) queue.hint(name, trigger);
+        if ((skipped.has(name) || queue.isBusy(name)) && !this.#early.hasHandled(name)) queue.hint(name, trigger);
     this.#lastCommit = snapshot.revision.commit;
     this.#dispatcher.conflicts.clear();
     this.#dispatcher.queue(pass, due);
@@ -141,5 +147,16 @@ export class Resync {
     if (revision.snapshot !== snapshot) return;
     deleteUndeclaredStatus(deps, snapshot.fleet, (stack) => queue.isBusy(stack) || isRecovering(stack));
     await pruner.prune(snapshot, trigger, handovers, index.observed);
+  }
+
+  /**
+   * A reconcile deploys the newest commit. If that changes a due stack, only its own resync, which follows, knows the
+   * stack's conflicts and which providers must be queued with it.
+   */
+  #hasChangedSince(snapshot: FleetSnapshot, due: readonly StackEvaluation[]): boolean {
+    const { revision, node } = this.#scope;
+    if (due.length === 0 || !revision.snapshot || revision.snapshot === snapshot) return false;
+    const affected = new Set(listAffectedStacks(snapshot.fleet, revision.snapshot.fleet, node));
+    return due.some(({ name }) => affected.has(name));
   }
 }

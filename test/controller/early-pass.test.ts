@@ -1,6 +1,7 @@
 // The stacks that a commit changes go ahead of the resync, and no check across the fleet is lost by that.
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
+import { StackEvaluator } from '../../src/operations/reconcile/evaluator.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const compose = (version: number, extra = ''): string =>
@@ -114,6 +115,36 @@ it('converges a second commit before the resync of the first has ended', async (
   expect(converged).toEqual(['shop', 'wiki']);
   expect(unreported).toBeGreaterThan(0);
   expect(new Set([...idle, 'shop', 'wiki'].map((name) => readReady(name)?.revision))).toEqual(new Set([second]));
+});
+
+it('keeps the order of a commit that arrives during the resync of the one before', async () => {
+  const idle = listIdleStacks(40);
+  const { sim, controller, converged, push } = await startFleet({
+    [composeFile('app')]: compose(1),
+    'stacks/app/stack.yaml': stack('dependsOn: [db]'),
+    [composeFile('db')]: compose(1),
+  });
+  const { store } = sim.deps;
+  const putConditions = store.putConditions.bind(store);
+  store.putConditions = (name, conditions) => {
+    putConditions(name, conditions);
+    if (name !== 'idle-0') return;
+    store.putConditions = putConditions;
+    // The next resync takes longer than a deploy.
+    const { evaluateStack } = StackEvaluator.prototype;
+    const slow = vi.spyOn(StackEvaluator.prototype, 'evaluateStack').mockImplementation(async function (
+      this: StackEvaluator,
+      ...input
+    ) {
+      if (input[0] === 'idle-0') await sim.clock.sleep(5_000);
+      return evaluateStack.apply(this, input);
+    });
+    onTestFinished(() => slow.mockRestore());
+    sim.source.push({ [composeFile('app')]: compose(2, '    user: app'), [composeFile('db')]: compose(2) });
+    void controller.refresh('push');
+  };
+  await push({ ...declareIdle(idle), [composeFile('app')]: compose(2) });
+  expect(converged).toEqual(['db', 'app']);
 });
 
 it.each([

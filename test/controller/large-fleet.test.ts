@@ -1,7 +1,9 @@
 // The work for one stack must not grow with the fleet.
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { openStore } from '../../src/adapters/sqlite/store.ts';
+import { Queue } from '../../src/controller/queue.ts';
 import { Resync } from '../../src/controller/resync.ts';
+import { Fault } from '../../src/core/fault.ts';
 import { markInstalling } from '../../src/operations/lifecycle/inventory.ts';
 import { listUndeclaredInventory } from '../../src/operations/lifecycle/undeclared-stacks.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
@@ -28,6 +30,40 @@ it('deploys many stacks without reading the inventory or resyncing for each', as
   await fleet.wait(2_000);
   expect(inventoryReads.mock.calls.length).toBeLessThan(names.length);
   expect(resyncs.mock.calls.filter(([trigger]) => trigger.startsWith('network'))).toHaveLength(1);
+});
+
+it('resyncs after a network event although many stacks stay busy', async () => {
+  fleet.push(declare('first', 'node: attic'));
+  await fleet.start();
+  await fleet.until({ 'first@attic': READY });
+  await fleet.wait(2_000);
+  vi.spyOn(Queue.prototype, 'countBusy').mockReturnValue(64);
+  const resyncs = vi.spyOn(Resync.prototype, 'run');
+  const countResyncs = () => resyncs.mock.calls.filter(([trigger]) => trigger.startsWith('network')).length;
+  fleet.push(declare('second', 'node: attic'));
+  await fleet.wait(10_000);
+  expect(countResyncs()).toBe(0);
+  await fleet.wait(60_000);
+  expect(countResyncs()).toBe(1);
+});
+
+it('does not wait for an unreachable vault once for each slice of a resync', async () => {
+  const { sim } = fleet;
+  const names = ['a', 'b', 'c', 'd'];
+  fleet.push(Object.assign({}, ...names.map((name) => declare(name, ''))));
+  const snapshot = await sim.ctx.reader.read(await sim.source.fetch());
+  const index = await sim.ctx.observer.observe('all');
+  const startTimes = new Set<number>();
+  vi.spyOn(sim.ctx.resolver, 'resolve').mockImplementation(async () => {
+    startTimes.add(sim.clock.nowMs());
+    await sim.clock.sleep(10_000);
+    throw new Fault('VAULT_UNREACHABLE', 'no response');
+  });
+  const evaluations = await sim.run(
+    sim.ctx.revisions.evaluate(names, snapshot, index, undefined, 'automatic', (all) => all.map((name) => [name])),
+  );
+  expect(evaluations).toMatchObject(names.map((name) => ({ name, fault: { code: 'VAULT_UNREACHABLE' } })));
+  expect(startTimes.size).toBe(2);
 });
 
 it('finds the undeclared stacks that any process adds or removes after the first search', async () => {

@@ -18,6 +18,7 @@ import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
+import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
@@ -84,11 +85,16 @@ export class StackEvaluator {
     const index = assumeEmptyEngine(hasSwarmStack ? await this.#node.observer.includeSwarm(observation) : observation);
     const outgoing = filterOutgoing(fleetOutgoing, this.#node.name);
     const results: StackEvaluation[] = [];
-    for await (const group of slice(names))
-      results.push(
-        ...(await Promise.all(group.map((name) => this.evaluateStack(name, snapshot, index, imageOptions)))),
-      );
-    const evaluations = this.#addInferredDependencies(results, snapshot, index);
+    const evaluateAll = (group: readonly string[]): Promise<StackEvaluation[]> =>
+      Promise.all(group.map((name) => this.evaluateStack(name, snapshot, index, imageOptions)));
+    for await (const group of slice(names)) {
+      const evaluated = await evaluateAll(group);
+      results.push(...evaluated);
+      // Each further group could wait for the same timeout, such as the vault's, so the rest is evaluated at once.
+      if (evaluated.some((result) => result.kind === 'refused' && isOutageCode(result.fault.code))) break;
+    }
+    const rest = await evaluateAll(names.slice(results.length));
+    const evaluations = this.#addInferredDependencies([...results, ...rest], snapshot, index);
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
     const kept = [
       ...[...renames.values()].flatMap(listKeptStacks),
