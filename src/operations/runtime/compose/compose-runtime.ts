@@ -73,7 +73,9 @@ export class ComposeRuntime implements StackRuntime {
       const containers = listProjectContainers(index, desired.project);
       const restarts = new Map<string, number>();
       for (const container of containers) {
-        const count = container.detail?.restartCount ?? 0;
+        // Counting from 0 for a container that was not inspected would blame this deploy for its earlier restarts.
+        if (!container.detail) continue;
+        const count = container.detail.restartCount;
         if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
         restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
       }

@@ -73,11 +73,11 @@ export class SwarmRuntime implements StackRuntime {
     return applyChanges({ ...this.#deps, swarm: returnServicesToNode(this.#deps) }, stack, ctx);
   }
 
-  /** The cluster keeps the history of each replica, so one observation tells all. */
   observeHealth({ resolved }: EvaluatedStack): Promise<ObservedIndex> {
     return this.#observer.observe([resolved.desired.project]);
   }
 
+  /** The cluster keeps the history of each replica, so one observation tells all. */
   watchHealth(): (stack: EvaluatedStack) => Health {
     return ({ health }) => health;
   }
