@@ -13,15 +13,38 @@ const MAX_BUSY_NODES = 8;
 /** The engine's `halted` ends the admission, and running stacks always return their workers. */
 const NEVER = new AbortController().signal;
 
+/** Waits for a worker of the stack's node, and resolves to the function that returns it. */
+type WorkerPool = (stack: string, signal: AbortSignal) => Promise<() => void>;
+
+function createWorkerPool(concurrency: number): WorkerPool {
+  const total = new WorkerSlots(concurrency * MAX_BUSY_NODES);
+  const nodes = new Map<string, WorkerSlots>();
+  return async (stack, signal) => {
+    const node = getNodeName(stack);
+    const workers = nodes.get(node) ?? new WorkerSlots(concurrency);
+    nodes.set(node, workers);
+    const releaseOnNode = await workers.acquire(signal);
+    const releaseInTotal = await total.acquire(signal).catch((error: unknown) => {
+      releaseOnNode();
+      throw error;
+    });
+    return () => {
+      releaseInTotal();
+      releaseOnNode();
+    };
+  };
+}
+
 export class DeployScheduler {
   readonly #concurrency: number;
-  readonly #total: WorkerSlots;
-  readonly #nodes = new Map<string, WorkerSlots>();
+  readonly #deployWorkers: WorkerPool;
+  readonly #postHookWorkers: WorkerPool;
   readonly #releases = new Map<string, () => void>();
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency;
-    this.#total = new WorkerSlots(concurrency * MAX_BUSY_NODES);
+    this.#deployWorkers = createWorkerPool(concurrency);
+    this.#postHookWorkers = createWorkerPool(concurrency);
   }
 
   /** Starts the stacks of each node in the layer's order. */
@@ -32,7 +55,7 @@ export class DeployScheduler {
       const inFlight = new WorkerSlots(Math.max(MAX_IN_FLIGHT, this.#concurrency));
       for (const stack of stacks) {
         const leave = await inFlight.acquire(NEVER);
-        await this.acquireWorker(stack, NEVER);
+        this.#releases.set(stack, await this.#deployWorkers(stack, NEVER));
         if (halted()) return this.releaseWorker(stack);
         let slot = 0;
         while (usedSlots.has(slot)) slot++;
@@ -52,21 +75,13 @@ export class DeployScheduler {
     await Promise.all(running);
   };
 
-  /** Does nothing if the stack holds a worker. */
-  async acquireWorker(stack: string, signal: AbortSignal): Promise<void> {
-    if (this.#releases.has(stack)) return;
-    const node = getNodeName(stack);
-    const workers = this.#nodes.get(node) ?? new WorkerSlots(this.#concurrency);
-    this.#nodes.set(node, workers);
-    const releaseOnNode = await workers.acquire(signal);
-    const releaseInTotal = await this.#total.acquire(signal).catch((error: unknown) => {
-      releaseOnNode();
-      throw error;
-    });
-    this.#releases.set(stack, () => {
-      releaseInTotal();
-      releaseOnNode();
-    });
+  /**
+   * Post hooks often end a maintenance mode that a pre hook began. They have workers of their own, so that they never
+   * wait for the pulls and builds of other stacks.
+   */
+  async acquirePostHookWorker(stack: string, signal: AbortSignal): Promise<void> {
+    this.releaseWorker(stack);
+    this.#releases.set(stack, await this.#postHookWorkers(stack, signal));
   }
 
   releaseWorker(stack: string): void {

@@ -1,6 +1,10 @@
 // How `apply` shares its workers among stacks and nodes, and how much work it does for each stack.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { indexObserved } from '../../../src/core/diff/observed-index.ts';
 import { DeployScheduler } from '../../../src/operations/deploy/scheduler.ts';
+import type { EvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
+import { ComposeRuntime } from '../../../src/operations/runtime/compose/compose-runtime.ts';
+import { EngineObserver } from '../../../src/operations/runtime/engine-observer.ts';
 import type { ContainerEngine } from '../../../src/ports/container-engine.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -53,6 +57,39 @@ it('starts further stacks while others settle, and dependents only afterwards', 
   expect(counts.peak).toBe(4);
   expect(getRun('s008')!.startedAtMs).toBeLessThan(getRun('s000')!.endedAtMs);
   expect(getRun('last')!.startedAtMs).toBeGreaterThanOrEqual(getRun('s008')!.endedAtMs);
+});
+
+it('runs the post hooks of a stack while other stacks hold all workers', async () => {
+  declare(['first'], 'hooks: { post_install: [{ sleep: 1s }] }');
+  declare(['slow']);
+  Object.assign(sim.deps.settings, { concurrency: 1, settleMs: 1_000 });
+  const { up } = sim.deps.engine;
+  let slowUpEndedAtMs = 0;
+  sim.deps.engine.up = async (input) => {
+    if (input.project === 'slow') {
+      await sim.clock.sleep(60_000);
+      slowUpEndedAtMs = sim.clock.nowMs();
+    }
+    return up(input);
+  };
+  expect(await apply()).toBe(0);
+  expect(getRun('first')?.hooks).toHaveLength(1);
+  expect(getRun('first')!.endedAtMs).toBeLessThan(slowUpEndedAtMs);
+});
+
+it('does not count the earlier restarts of a container that the first sample did not inspect', async () => {
+  declare(['shop']);
+  expect(await apply()).toBe(0);
+  const { desired } = sim.deps.store.applied('shop')!;
+  const [container] = await sim.deps.engine.observeProject('shop');
+  const assess = new ComposeRuntime(sim.deps, new EngineObserver(sim.deps, () => false)).watchHealth();
+  const sample = (restartCount: number | null): string => {
+    const detail = restartCount === null ? null : { ...container!.detail!, restartCount };
+    const containers = [{ ...container!, detail }];
+    const index = indexObserved({ engineId: '', atMs: 0, containers, networks: [], volumes: [], images: [] });
+    return assess({ resolved: { desired }, index, applied: null } as EvaluatedStack).state;
+  };
+  expect([null, 3, 3, 4].map(sample)).toEqual(['healthy', 'healthy', 'healthy', 'failed']);
 });
 
 it('gives each node its own workers', async () => {
@@ -113,16 +150,15 @@ it('limits the workers of all nodes together', async () => {
   expect(await startStacks(new DeployScheduler(2), stacks, false)).toHaveLength(16);
 });
 
-it('makes a stack that has settled wait for a worker before its hooks', async () => {
+it('limits the post hooks that run at once', async () => {
   const scheduler = new DeployScheduler(1);
-  await startStacks(scheduler, ['a', 'b'], false);
-  scheduler.releaseWorker('a');
-  await flush();
+  const { signal } = new AbortController();
+  await scheduler.acquirePostHookWorker('a', signal);
   const acquired = vi.fn();
-  void scheduler.acquireWorker('a', new AbortController().signal).then(acquired);
+  void scheduler.acquirePostHookWorker('b', signal).then(acquired);
   await flush();
   expect(acquired).not.toHaveBeenCalled();
-  scheduler.releaseWorker('b');
+  scheduler.releaseWorker('a');
   await flush();
   expect(acquired).toHaveBeenCalled();
 });

@@ -38,8 +38,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
     },
     async execute(ctx, { payload }) {
       const name = payload.stack;
-      // Before its post hooks, the stack has usually returned its worker.
-      await run.scheduler.acquireWorker(name, ctx.signal);
+      if (when === 'after') await run.scheduler.acquirePostHookWorker(name, ctx.signal);
       const { evaluated, phases } = await loadDuePhases(ctx, name);
       for (const phase of phases) {
         ctx.signal.throwIfAborted();
