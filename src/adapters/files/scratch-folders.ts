@@ -1,5 +1,6 @@
 // Creates private temporary folders with random names, and removes those that crashed processes left behind.
 import { randomBytes } from 'node:crypto';
+import { rmSync } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
@@ -52,8 +53,9 @@ export class ScratchFolders {
     return {
       directory,
       dispose: async () => {
-        await rm(directory, { recursive: true, force: true });
-        await rm(ownerFile, { force: true });
+        // The asynchronous form makes several trips to the thread pool for each of the nested folders.
+        rmSync(directory, { recursive: true, force: true });
+        rmSync(ownerFile, { force: true });
       },
     };
   }

@@ -26,7 +26,7 @@ export interface DeployRun {
   /** Each stack as it was planned. The entry is replaced once the stack's secrets are generated. */
   readonly stacks: Map<string, EvaluatedStack>;
   /** Shares the workers among the stacks of this deploy. */
-  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquirePostHookWorker' | 'releaseWorker'>;
+  readonly scheduler: Pick<DeployScheduler, 'schedule' | 'acquirePostHookWorker' | 'hasSuccessor' | 'releaseWorker'>;
   /**
    * The slots that the controller's deploys of single stacks share. A stack holds one while it changes the engine but
    * not while it settles, so that waiting never blocks another stack.
@@ -63,19 +63,43 @@ export function setEvaluation(run: DeployRun, ctx: Pick<StepContext, 'cache'>, e
   ctx.cache.set(evaluationKey.at(evaluated.name), evaluated);
 }
 
+function getPlanned(run: DeployRun, stack: string): EvaluatedStack {
+  const planned = run.stacks.get(stack);
+  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
+  return planned;
+}
+
 /** Returns the stack's latest evaluation in this run. With `ctx.fresh` it observes the engine again. */
 export async function getEvaluation(
   run: DeployRun,
   ctx: Pick<StepContext, 'cache' | 'fresh'>,
   stack: string,
 ): Promise<EvaluatedStack> {
-  const planned = run.stacks.get(stack);
-  if (!planned) throw new Fault('NOT_FOUND', `stack ${stack} is not part of this plan`);
+  const planned = getPlanned(run, stack);
   const key = evaluationKey.at(stack);
   if (!ctx.fresh) return ctx.cache.get(key) ?? planned;
   const { evaluator, observer } = run.ctx.forStack(planned.stack);
   const evaluated = await evaluator.reevaluate(planned, await observer.observe([planned.resolved.desired.project]));
   ctx.cache.set(key, evaluated);
+  return evaluated;
+}
+
+const MAX_SHARING_WAIT_MS = 1_000;
+
+/**
+ * Like a fresh `getEvaluation`, but shares the observation that the node's next stack makes before it converges. Listing
+ * all containers takes the engine longer the more it has.
+ */
+export async function evaluateWithSuccessor(
+  run: DeployRun,
+  { cache, signal }: Pick<StepContext, 'cache' | 'signal'>,
+  stack: string,
+): Promise<EvaluatedStack> {
+  const planned = getPlanned(run, stack);
+  const { evaluator, observer } = run.ctx.forStack(planned.stack);
+  const index = await observer.observeWithNext([planned.resolved.desired.project], MAX_SHARING_WAIT_MS, signal);
+  const evaluated = await evaluator.reevaluate(planned, index);
+  cache.set(evaluationKey.at(stack), evaluated);
   return evaluated;
 }
 

@@ -26,6 +26,8 @@ export class EngineObserver {
   readonly #swarm: SwarmObserver;
   /** The observation that has not started yet. Later callers join it. */
   #next: { promise: Promise<ObservedIndex>; inspect: Set<string> | 'all' | 'known' } | null = null;
+  /** Each of these joins the next observation that anyone requests. */
+  readonly #waiting = new Set<() => void>();
   #last: Observed | null = null;
   #running: Promise<unknown> = Promise.resolve();
 
@@ -54,7 +56,24 @@ export class EngineObserver {
     });
     this.#next = Object.assign(request, { promise });
     this.#running = promise.catch(() => {});
+    for (const join of this.#waiting) join();
     return promise;
+  }
+
+  /** Like `observe`, but waits up to `maxWaitMs` to share another caller's observation. */
+  observeWithNext(inspect: InspectScope, maxWaitMs: number, signal: AbortSignal): Promise<ObservedIndex> {
+    return new Promise((resolve, reject) => {
+      const joined = new AbortController();
+      const join = (): void => {
+        if (!this.#waiting.delete(join)) return;
+        joined.abort();
+        resolve(this.observe(inspect));
+      };
+      this.#waiting.add(join);
+      this.#clock.sleep(maxWaitMs, AbortSignal.any([signal, joined.signal])).then(join, (error: unknown) => {
+        if (this.#waiting.delete(join)) reject(error);
+      });
+    });
   }
 
   /**

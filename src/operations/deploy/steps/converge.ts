@@ -7,7 +7,7 @@ import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
 
 /**
  * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something
@@ -80,12 +80,12 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
     async execute(ctx, { payload }) {
       const release = await run.worker?.acquire(ctx.signal);
       try {
+        let hasSuccessor = false;
         for (let round = 1; ; round++) {
-          const evaluated = await getEvaluation(
-            run,
-            { cache: ctx.cache, fresh: round > 1 || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack)) },
-            payload.stack,
-          );
+          const fresh = round > 1 || ctx.fresh || isAffectedByOthers(run.stacks.get(payload.stack));
+          const evaluated = await (hasSuccessor
+            ? evaluateWithSuccessor(run, ctx, payload.stack)
+            : getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack));
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
           if (changes.length === 0) break;
           if (round === 1) await run.uninstallPredecessors?.(evaluated, ctx);
@@ -96,6 +96,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
           await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          hasSuccessor = round === 1 && run.scheduler.hasSuccessor(payload.stack);
           // What follows only verifies the result and makes small repairs, so the next stack can start.
           run.scheduler.releaseWorker(payload.stack);
           state.stack.editedFiles.delete(payload.stack);
