@@ -9,7 +9,7 @@ import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
 import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
 import { inspectDisk } from './disk-space.ts';
-import { findEngineDataRoot } from './transports/host-path.ts';
+import { findEngineDataRoot } from './engine-data-root.ts';
 
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
 /** These mean that the paths are on different mounts, or that only root may rename them. */

@@ -15,6 +15,10 @@ interface ApiVolume {
   readonly Labels?: Readonly<Record<string, string>> | null;
 }
 
+interface DiskUsage {
+  readonly Volumes?: readonly { readonly Name: string; readonly UsageData?: { readonly Size: number } }[] | null;
+}
+
 export interface Volumes {
   find(name: string, signal: AbortSignal): Promise<VolumeFacts | null>;
   create(volume: NewVolume, signal: AbortSignal): Promise<void>;
@@ -37,6 +41,18 @@ export function openVolumes(client: ApiClient): Volumes {
       mountpoint: volume.Mountpoint,
       createdAt: volume.CreatedAt ?? '',
     };
+  }
+
+  // The engine walks every volume for each request, so the concurrent calls of one operation share a request.
+  const measuring = new Map<AbortSignal, Promise<DiskUsage>>();
+
+  function readDiskUsage(signal: AbortSignal): Promise<DiskUsage> {
+    const request = { path: '/system/df', query: { type: 'volume' }, deadlineMs: DISK_USAGE_TIMEOUT_MS, signal };
+    const usage =
+      measuring.get(signal) ??
+      client.json<DiskUsage>({ method: 'GET', ...request }).finally(() => measuring.delete(signal));
+    measuring.set(signal, usage);
+    return usage;
   }
 
   return {
@@ -67,9 +83,7 @@ export function openVolumes(client: ApiClient): Volumes {
       await client.send({ method: 'DELETE', path: volumePath(name), accept: [404], signal });
     },
     async sizeBytes(name, signal) {
-      const usage = await client.json<{
-        readonly Volumes?: readonly { readonly Name: string; readonly UsageData?: { readonly Size: number } }[] | null;
-      }>({ method: 'GET', path: '/system/df', query: { type: 'volume' }, deadlineMs: DISK_USAGE_TIMEOUT_MS, signal });
+      const usage = await readDiskUsage(signal);
       const size = usage.Volumes?.find((volume) => volume.Name === name)?.UsageData?.Size ?? -1;
       return size < 0 ? null : size;
     },

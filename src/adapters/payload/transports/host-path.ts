@@ -1,10 +1,10 @@
 // Transfers a volume or folder by running the host's GNU tar on it. This needs root on the Docker engine's host, except
 // for folders that this user may access.
-import { access, lstat, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { access, lstat } from 'node:fs/promises';
 import { Fault } from '../../../core/fault.ts';
 import type { ApiClient } from '../../docker/api/client.ts';
 import { cleanEnvironment, ProcessError, type Programs } from '../../process/run.ts';
+import { findEngineDataRoot } from '../engine-data-root.ts';
 import {
   buildTarCreateArguments,
   buildTarExtractArguments,
@@ -18,18 +18,6 @@ import { describePayloadLocation, getPayloadFile, getPayloadHostPath, type Paylo
 
 const PROBE_TIMEOUT_MS = 30_000;
 const SYNC_TIMEOUT_MS = 15 * 60_000;
-
-/**
- * Returns the engine's data root, or null if this process does not share its file system. A Unix socket is no proof of
- * that, because it can be mounted or forwarded.
- */
-export async function findEngineDataRoot(client: ApiClient, signal: AbortSignal): Promise<string | null> {
-  if (!client.host.url.startsWith('unix:')) return null;
-  const info = await client.json<{ ID?: string; DockerRootDir?: string }>({ method: 'GET', path: '/info', signal });
-  if (!info.ID || !info.DockerRootDir) return null;
-  const id = await readFile(join(info.DockerRootDir, 'engine-id'), 'utf8').catch(() => '');
-  return id.trim() === info.ID ? info.DockerRootDir : null;
-}
 
 export function openHostPathTransport(options: {
   readonly programs: Programs;
@@ -51,13 +39,18 @@ export function openHostPathTransport(options: {
     signal,
   });
 
+  // Only a success is remembered. Another tar that replaces GNU's rejects its options, so the transfer fails.
+  let wasGnuTarFound = false;
+
   async function hasGnuTar(signal: AbortSignal): Promise<boolean> {
+    if (wasGnuTarFound) return true;
     try {
       const { exitCode, stdout } = await programs.run({
         ...tarCommand(['--version'], signal),
         deadlineMs: PROBE_TIMEOUT_MS,
       });
-      return exitCode === 0 && stdout.includes('GNU tar');
+      wasGnuTarFound = exitCode === 0 && stdout.includes('GNU tar');
+      return wasGnuTarFound;
     } catch (error) {
       if (error instanceof ProcessError && error.kind === 'missing') return false;
       throw error;

@@ -96,13 +96,13 @@ export async function measureDiscards(
   sinceMs: number | null,
   signal: AbortSignal,
 ): Promise<readonly Discard[]> {
-  const discards: Discard[] = [];
-  for (const data of replaced) {
+  const measure = async (data: ReplacedData): Promise<Discard> => {
     const { kind, name, node } = data;
     const { payloads } = (node === undefined ? ctx.forStack(stack) : ctx.forNode(node)).deps;
     // A volume that cannot be measured is still listed, without a size.
     const size = kind === 'volume' ? await payloads?.volumeSizeBytes(name, signal).catch(() => null) : null;
-    discards.push({ ...data, stack, sizeBytesAtMost: size ?? null, sinceMs });
-  }
-  return discards;
+    return { ...data, stack, sizeBytesAtMost: size ?? null, sinceMs };
+  };
+  // Concurrent calls share one measurement of the node's volumes.
+  return Promise.all(replaced.map(measure));
 }
