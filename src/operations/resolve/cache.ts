@@ -19,6 +19,9 @@ const RESOLVE_VERSION = 9;
 /** About this many bytes of models stay in memory, so that a deploy need not resolve again what its plan has resolved. */
 const MAX_MODEL_BYTES = 4 * 1024 * 1024;
 
+/** A held or restored stack is resolved at two revisions in turn, so the latest replaced results stay in memory too. */
+const MAX_REPLACED_RESULTS = 32;
+
 export interface ResolveResult extends ResolveMetadata {
   readonly desired: Desired;
   readonly unminted: readonly SecretRef[];
@@ -31,6 +34,7 @@ export const usesVaultSecrets = ({ state }: Pick<Dependencies, 'state'>, stack: 
 export class ResolveCache {
   readonly #deps: Dependencies;
   readonly #results = new Map<string, ResolveResult>();
+  readonly #replaced = new Map<string, ResolveResult>();
   readonly #models = new Map<string, { result: ResolveResult; model: Model; size: number }>();
   #modelBytes = 0;
   #salt: string | null = null;
@@ -74,6 +78,12 @@ export class ResolveCache {
     const { name } = request.stack;
     const remembered = this.#results.get(name);
     if (remembered?.inputDigest === inputDigest && (await this.#isCurrent(remembered, request))) return remembered;
+    // A closed request cannot tell whether the secrets have changed, so it must not store an earlier result again.
+    const replaced = request.secretUse === 'closed' ? undefined : this.#replaced.get(name);
+    if (replaced?.inputDigest === inputDigest && (await this.#isCurrent(replaced, request))) {
+      this.#putResult(replaced);
+      return replaced;
+    }
     const { store, state } = this.#deps;
     const desired = store.resolved(name);
     const metadata = state.stack.resolveMetadata.get(name);
@@ -88,7 +98,7 @@ export class ResolveCache {
     }
     // Likewise for the references: a fingerprint does not read the value, which the containers may print at any time.
     if (request.secretUse !== 'closed') await hideSecrets(this.#deps, request.snapshot.listing, stored.secrets);
-    this.#results.set(name, stored);
+    this.#remember(stored);
     return stored;
   }
 
@@ -98,14 +108,31 @@ export class ResolveCache {
   }
 
   put(result: ResolveResult, model: Model): void {
-    const { desired, unminted, ...metadata } = result;
     this.#putModel(result, model);
-    if (result.diagnostics.some(({ severity }) => severity === 'error')) return;
-    this.#results.set(desired.stack, result);
+    if (!result.diagnostics.some(({ severity }) => severity === 'error')) this.#putResult(result);
+  }
+
+  #putResult(result: ResolveResult): void {
+    const { desired, unminted, ...metadata } = result;
+    this.#remember(result);
     if (unminted.length > 0 || !isOnOwnNode(this.#deps, desired.stack)) return;
     // A crash between these writes leaves outdated metadata, which only causes another resolve.
     this.#deps.store.putResolved(desired);
     this.#deps.state.stack.resolveMetadata.put(desired.stack, metadata);
+  }
+
+  #remember(result: ResolveResult): void {
+    const { stack } = result.desired;
+    const previous = this.#results.get(stack);
+    this.#results.set(stack, result);
+    if (!previous || previous.inputDigest === result.inputDigest) return;
+    this.#replaced.delete(stack);
+    // A result whose secrets are missing or were not opened does not describe the deployed stack.
+    if (previous.unminted.length === 0) this.#replaced.set(stack, previous);
+    for (const oldest of this.#replaced.keys()) {
+      if (this.#replaced.size <= MAX_REPLACED_RESULTS) break;
+      this.#replaced.delete(oldest);
+    }
   }
 
   /** Evicts the oldest models, but never the new one. */
