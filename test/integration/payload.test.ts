@@ -91,7 +91,13 @@ const TREE: readonly TarEntrySpec[] = [
 
 const mountpoint = (volume: string): string => docker('volume', 'inspect', '--format', '{{.Mountpoint}}', volume);
 const volumes = (): string[] => docker('volume', 'ls', '--quiet', '--filter', `name=${P}-`).split('\n').filter(Boolean);
-const helpers = (): string => docker('ps', '--all', '--quiet', '--filter', HELPERS);
+/** Lists the helpers with this file's image or data. Other test files run helpers on the same engine. */
+const helpers = (): string =>
+  docker('ps', '--all', '--no-trunc', '--filter', HELPERS, '--format', '{{.ID}} {{.Image}} {{.Mounts}}')
+    .split('\n')
+    .filter((line) => line.includes(P))
+    .map((line) => line.split(' ')[0])
+    .join('\n');
 
 /** Builds a helper image from this machine's GNU tar. */
 function buildImage(): void {
@@ -448,12 +454,14 @@ describe('payloads on the real engine', () => {
       noise(join(path, 'noise'), 32);
       const { blob, facts } = await read(payloads('host-path'), `${P}-a`);
       const abort = new AbortController();
-      let passes = 0;
+      let volumesAtAbort: readonly string[] = [];
       const work = payloads(transport).write(
         async function* () {
-          passes += 1;
           for (let offset = 0; offset < blob.length; offset += 1_000_000) {
-            if (passes === 2 && offset > 8_000_000) abort.abort();
+            if (offset > 8_000_000 && !abort.signal.aborted) {
+              volumesAtAbort = volumes();
+              abort.abort();
+            }
             yield blob.subarray(offset, offset + 1_000_000);
           }
         },
@@ -461,6 +469,7 @@ describe('payloads on the real engine', () => {
         { signal: abort.signal, expected: facts },
       );
       expect((await catchFault(work)).code).toBe('CANCELLED');
+      expect(volumesAtAbort).toContain(`${P}-b`);
       expect(volumes()).toEqual([`${P}-a`]);
       expect(helpers()).toBe('');
     },
