@@ -1,4 +1,4 @@
-# Example alert rules for Prometheus. They expect a scrape job named `windlass`. See docs/metrics.md.
+# Example alert rules for Prometheus. They expect a scrape job named `windlass`. See docs/reference/metrics.md.
 groups:
   - name: windlass
     rules:

@@ -167,7 +167,7 @@ export const FAULTS = {
   },
   FORGE_DENIED: {
     retry: 'manual',
-    help: "replace the token, or grant it the access named above; docs/forges.md lists each forge's scopes",
+    help: "replace the token, or grant it the access named above; docs/reference/pull-requests.md lists each forge's scopes",
   },
   FORGE_REFUSED: {
     retry: 'manual',

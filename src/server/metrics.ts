@@ -1,4 +1,4 @@
-// Serves /metrics in the Prometheus text format. docs/metrics.md lists the metrics.
+// Serves /metrics in the Prometheus text format. docs/reference/metrics.md lists the metrics.
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { Metrics, StackMetrics } from '../app/system/metrics.ts';
 import type { Router, ServerContext } from './context.ts';

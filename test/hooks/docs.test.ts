@@ -1,4 +1,4 @@
-// Checks docs/hooks.md against the code: its phases, actions, fields and limits, and that its example runs.
+// Checks docs/reference/hooks.md against the code: its phases, actions, fields and limits, and that its example runs.
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { checkText } from '../../src/core/spec/validate/check-document.ts';
 import { ActionLog } from '../../src/hooks/log.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
-const HOOKS = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/hooks.md'), 'utf8');
+const HOOKS = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/reference/hooks.md'), 'utf8');
 const prose = HOOKS.replaceAll(/```[\s\S]*?```/g, '');
 const terms = new Set([...prose.matchAll(/`([^`]+)`/g)].flatMap((match) => match[1]!.split(/[:\s]/)));
 const examples = [...HOOKS.matchAll(/```yaml\n([\s\S]*?)```/g)].map((match) => match[1]!);

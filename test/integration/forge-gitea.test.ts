@@ -38,7 +38,7 @@ async function commitFile(fields: { branch?: string; new_branch?: string }, path
 beforeAll(async () => {
   gitea = await startGitea();
   const alice = await gitea.createUser('alice');
-  // These are the scopes that docs/forges.md asks for.
+  // These are the scopes that docs/reference/pull-requests.md asks for.
   const bot = await gitea.createUser('bot', ['write:repository', 'write:issue', 'read:user']);
   reader = await gitea.createUser('reader');
   tokens = {

@@ -1,4 +1,4 @@
-// Selects the seeds of a simulation. docs/testing.md describes WINDLASS_SEEDS.
+// Selects the seeds of a simulation. docs/design/testing.md describes WINDLASS_SEEDS.
 
 export function listSeeds(byDefault: string): readonly number[] {
   const text = process.env['WINDLASS_SEEDS'] || byDefault;

@@ -35,7 +35,7 @@ export function assertNotReplaced(deps: HoldStore, stack: string): void {
       'USAGE',
       `cannot start ${stack}: ${replacement} has taken its place, and both would accept writes`,
       {
-        data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/moving.md to go back` },
+        data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/reference/restores.md to go back` },
       },
     );
 }
