@@ -1,10 +1,8 @@
-// `npm test` runs the unit and e2e projects; `npm run test:integration` runs the third.
+// The Vitest projects. scripts/test-projects.ts assigns the files to them.
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { listTestFiles } from './scripts/test-projects.ts';
 import { LongestFirst } from './scripts/vitest-order.ts';
-
-const e2e = ['test/e2e/**/*.test.ts', 'test/contract/**/*.test.ts'];
-const integration = ['test/integration/**/*.test.ts'];
 
 const common = {
   pool: 'forks',
@@ -12,44 +10,28 @@ const common = {
   deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } },
 };
 
-const onEngine = {
-  ...common,
-  setupFiles: ['scripts/vitest-engine.ts'],
-  testTimeout: 120_000,
-  hookTimeout: 120_000,
-  // These tests mostly wait for the engine.
-  maxWorkers: 3,
+const unit = { ...common, testTimeout: 20_000, hookTimeout: 20_000 };
+const onEngine = { ...common, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
+
+// The projects of a suite share their workers, so unit tests fill the time in which the last engine test runs.
+// There is one more worker than there are cores, because some tests wait for git, the engine or a timeout.
+const main = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 0 } };
+// These suites have many engine tests, and more cores do not make the engine take more of them at once.
+const slow = { maxWorkers: 3, sequence: { groupOrder: 1 } };
+const integration = { maxWorkers: 3, sequence: { groupOrder: 2 } };
+
+const projects = {
+  unit: { ...unit, ...main },
+  e2e: { ...onEngine, ...main },
+  slow: { ...unit, ...slow },
+  'slow-e2e': { ...onEngine, ...slow },
+  // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
+  integration: { ...onEngine, ...integration, testTimeout: 300_000, hookTimeout: 300_000 },
 };
 
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: [
-      {
-        test: {
-          ...common,
-          name: 'unit',
-          include: ['test/**/*.test.ts'],
-          exclude: [...e2e, ...integration],
-          // One more than there are cores, because some tests wait for git, restic or a timeout.
-          maxWorkers: availableParallelism() + 1,
-          testTimeout: 20_000,
-          hookTimeout: 20_000,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      { test: { ...onEngine, name: 'e2e', include: e2e, sequence: { groupOrder: 1 } } },
-      {
-        test: {
-          ...onEngine,
-          name: 'integration',
-          include: integration,
-          // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
-          testTimeout: 300_000,
-          hookTimeout: 300_000,
-          sequence: { groupOrder: 2 },
-        },
-      },
-    ],
+    projects: [...listTestFiles()].map(([name, include]) => ({ test: { ...projects[name], name, include } })),
   },
 });

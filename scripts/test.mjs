@@ -1,42 +1,46 @@
-// `npm test`: set-up, checks, then the unit and e2e projects. With arguments it passes them to `vitest run` and skips the
-// checks; the engine is then set up only if a selected suite needs it.
-// With --integration (`npm run test:integration`) it runs test/integration instead, without the checks.
-// The last line of output is "N passed, N failed".
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+// Runs a test suite after its set-up: `npm test`, or with --slow or --integration the suite of that name.
+// Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
+// The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
   ensureDependencies,
   ensureEngine,
   ensureImages,
-  isPresent,
   log,
   main,
-  root,
   run,
   SetUpError,
   scratchFolder,
 } from './set-up.mjs';
 
-const isIntegration = process.argv[2] === '--integration';
-const cliArgs = process.argv.slice(isIntegration ? 3 : 2);
+const OTHER_SUITES = ['slow', 'integration'];
+
+const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
+const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
 // The argument after these Vitest options is their value, not a file filter.
-const withValue =
-  /^(-t|--testNamePattern|--project|--reporter|--outputFile|--testTimeout|--bail|--retry|--maxWorkers|--shard)$/;
-const filters = cliArgs.filter((arg, index) => !arg.startsWith('-') && !withValue.test(cliArgs[index - 1] ?? ''));
+const withValue = /^(-t|--testNamePattern|--reporter|--outputFile|--testTimeout|--bail|--retry|--maxWorkers|--shard)$/;
+const hasSelection = cliArgs.some(
+  (arg, index) => arg.startsWith('--project') || (!arg.startsWith('-') && !withValue.test(cliArgs[index - 1] ?? '')),
+);
 
 await main(async () => {
   await ensureDependencies();
-  await run('node', ['scripts/test-tools.ts', ...(needsBrowser() ? ['--browser'] : [])]);
-  if (needsEngine()) await setUpEngine();
-  const checked = isIntegration || cliArgs.length > 0 ? 0 : await run('node', ['scripts/check.mjs']);
   const folder = scratchFolder('test');
   try {
-    const results = path.join(folder, 'results.json');
-    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
     // Tests start the CLI hundreds of times. Without the cache, every start recompiles all modules.
     process.env.NODE_COMPILE_CACHE ??= path.join(folder, 'compiled');
-    await bundle(folder);
-    const tested = await run('vitest', ['run', ...reporters, ...selectProjects(), ...cliArgs]);
+    const files = await selectFiles(folder);
+    const [checked] = await Promise.all([
+      suite === 'main' && cliArgs.length === 0 ? run('node', ['scripts/check.mjs']) : 0,
+      setUp(files),
+      bundle(folder),
+    ]);
+    const results = path.resolve(process.env.WINDLASS_TEST_REPORTS || folder, `${suite}.json`);
+    rmSync(results, { force: true });
+    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${results}`];
+    const projects = new Set(files.map(({ projectName }) => `--project=${projectName}`));
+    const tested = await run('vitest', ['run', ...reporters, ...projects, ...cliArgs]);
     if (checked !== 0) console.log('the checks before the tests failed, see above');
     const failed = printCount(results);
     return checked || tested || (failed > 0 ? 1 : 0);
@@ -45,34 +49,23 @@ await main(async () => {
   }
 });
 
-function selectProjects() {
-  if (isIntegration) return ['--project=integration'];
-  const hasSelection = filters.length > 0 || cliArgs.some((arg) => arg.startsWith('--project'));
-  return hasSelection ? [] : ['--project=unit', '--project=e2e'];
+/** Returns the files that will run, each with the name of its project. */
+async function selectFiles(folder) {
+  const list = path.join(folder, 'files.json');
+  const code = await run('vitest', ['list', '--filesOnly', `--json=${list}`, ...cliArgs]);
+  if (code !== 0) throw new SetUpError('vitest could not list the test files', code);
+  const getSuite = ({ projectName }) => OTHER_SUITES.find((name) => projectName.startsWith(name)) ?? 'main';
+  const files = JSON.parse(readFileSync(list, 'utf8')).filter(
+    (file) => (suite === 'main' && hasSelection) || getSuite(file) === suite,
+  );
+  if (files.length === 0) throw new SetUpError(`no test file matches: ${process.argv.slice(2).join(' ')}`, 1);
+  return files;
 }
 
-function needsEngine() {
-  if (isIntegration) return true;
-  const project = cliArgs.find((arg, index) => arg.startsWith('--project=') || cliArgs[index - 1] === '--project');
-  if (project !== undefined) return !project.endsWith('unit');
-  const files = ['test/e2e', 'test/contract', 'test/integration'].flatMap((folder) => listFiles(folder));
-  return filters.length === 0 || files.some((file) => filters.some((filter) => matches(file, filter)));
-}
-
-function needsBrowser() {
-  if (filters.length === 0) return isIntegration;
-  return filters.some((filter) => matches('test/integration/dashboard.test.ts', filter));
-}
-
-function listFiles(folder) {
-  if (!isPresent(folder)) return [];
-  return readdirSync(path.join(root, folder), { recursive: true }).map((file) => path.join(folder, file));
-}
-
-/** Matches like Vitest: a filter is a substring of the path, and may be absolute or end in a line number. */
-function matches(file, filter) {
-  const part = filter.replace(/:\d+$/, '').replace(/^\.\//, '').replace(/\/$/, '');
-  return path.join(root, file).includes(part);
+async function setUp(files) {
+  const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
+  await run('node', ['scripts/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
+  if (files.some(({ projectName }) => /e2e|integration/.test(projectName))) await setUpEngine();
 }
 
 /** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */
