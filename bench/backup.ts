@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { backup } from '../src/operations/backup/backup.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
-import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../src/operations/resolve/evaluated-stack.ts';
 import { BenchFleet, docker } from './fleet.ts';
 import { getEnvironment, getProgram, runWindlass } from './program.ts';
 import { compareTimes, median, type Row, round } from './rig.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Controller } from '../src/controller/controller.ts';
 import { OperationContext } from '../src/operations/context.ts';
 import { deploy } from '../src/operations/deploy/deploy.ts';
-import type { EvaluatedStack } from '../src/operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../src/operations/resolve/evaluated-stack.ts';
 import { BenchFleet, buildComposeFile, docker } from './fleet.ts';
 import { median, type Row, round } from './rig.ts';
 

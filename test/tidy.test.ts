@@ -199,7 +199,7 @@ describe('source layout', () => {
   it.each([
     ['.appendEvent(', ['state/event-bus.ts']],
     // The drill's call guards synchronous work, which needs no abort signal.
-    ['acquireLeases(', ['operations/restore/drill/drill.ts', 'operations/with-leases.ts', 'state/leases.ts']],
+    ['acquireLeases(', ['operations/restore/drill/drill.ts', 'operations/guards/with-leases.ts', 'state/leases.ts']],
   ])('confines %s to its entry points', (call, allowed) => {
     expect(
       FILES.filter((file) => TEXTS.get(file)!.includes(call))

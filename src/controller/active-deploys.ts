@@ -1,6 +1,6 @@
 // Tracks the running deploys, and cancels those that a newer commit supersedes.
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import type { ControllerScope } from './scope.ts';
 
 /** A new commit supersedes running deploys once no further push has arrived for this long. */

@@ -9,7 +9,7 @@ import { ArchiveCatalog } from '../operations/archive/catalog.ts';
 import { backup } from '../operations/backup/backup.ts';
 import { clearBackupFailures, isBackupDue, recordBackupFailure } from '../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../operations/context.ts';
-import { listReplacements } from '../operations/restore/replaced-copies.ts';
+import { listReplacements } from '../operations/lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 
 /** How often the controller checks for due backups and drills. */

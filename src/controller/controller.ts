@@ -11,7 +11,7 @@ import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { fenceDependencies } from '../operations/fenced-ports.ts';
-import { closeRunsAtStartup } from '../operations/lifecycle/interrupted-runs.ts';
+import { closeRunsAtStartup } from '../operations/guards/interrupted-runs.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
 import { abandonInterruptedDrills } from '../operations/restore/drill/drill.ts';
 import { ControllerLease } from '../state/controller-lease.ts';

@@ -5,8 +5,8 @@ import type { Condition } from '../core/status/condition.ts';
 import type { UnreadyDependency } from '../core/status/outcome.ts';
 import { isAttemptOf } from '../operations/images/stack-images.ts';
 import { listEarlierCopies } from '../operations/reconcile/earlier-copies.ts';
-import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
 import { needsWork } from '../operations/reconcile/needs-work.ts';
+import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import type { ControllerScope } from './scope.ts';
 
 export type Blocker = UnreadyDependency & { readonly dependency: Dependency['kind'] };

@@ -2,9 +2,9 @@
 import type { Fault } from '../core/fault.ts';
 import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getIdleOutcome } from '../operations/reconcile/decide.ts';
-import type { StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts } from '../operations/reconcile/stack-facts.ts';
+import type { StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';

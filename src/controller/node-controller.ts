@@ -3,7 +3,7 @@
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
-import { stopReplacedCopies } from '../operations/restore/replaced-copies.ts';
+import { stopReplacedCopies } from '../operations/lifecycle/replaced-copies.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { FleetStatus } from './fleet-status.ts';

@@ -9,10 +9,10 @@ import type { EngineEvent, Observed } from '../core/state/observed.ts';
 import { formatStackId } from '../core/state/stack-id.ts';
 import type { Reason } from '../core/status/condition.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { findInventoryRecord } from '../operations/lifecycle/inventory.ts';
-import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
 import { listNodesInUse } from '../operations/nodes/nodes-in-use.ts';
-import { getEvaluatedStack, type StackEvaluation } from '../operations/reconcile/evaluated-stack.ts';
+import { getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
+import { findInInventory } from '../state/inventory.ts';
+import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';
@@ -224,7 +224,7 @@ export class NodeMonitor {
   isUnobserved(stack: string, faults: Pick<Observed, 'engineFault' | 'swarmFault'>): boolean {
     const { deps, revision } = this.#scope;
     if (!faults.engineFault && !faults.swarmFault) return false;
-    const placements = [revision.snapshot?.fleet.stacks.get(stack), findInventoryRecord(deps, stack)];
+    const placements = [revision.snapshot?.fleet.stacks.get(stack), findInInventory(deps, stack)];
     return findObservationFault(faults, ...placements) !== null;
   }
 

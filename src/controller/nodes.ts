@@ -1,9 +1,9 @@
 // Holds the controllers of all nodes, and routes fleet-wide work to them.
 import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
-import { closeAbandonedRuns } from '../operations/lifecycle/interrupted-runs.ts';
-import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
+import { closeAbandonedRuns } from '../operations/guards/interrupted-runs.ts';
 import { isLocked } from '../state/leases.ts';
+import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
 import { NodeController, type NodeControllerParts } from './node-controller.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { ControllerScope, NodeStates } from './scope.ts';

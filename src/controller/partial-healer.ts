@@ -7,9 +7,9 @@ import type { LoadedStack } from '../core/spec/loaded.ts';
 import { nextHealMs, recentHeals } from '../core/status/heal-backoff.ts';
 import { getStopKey, listStopTimes } from '../core/status/stop-grace.ts';
 import { repairDrift } from '../operations/deploy/repair-drift.ts';
-import type { EvaluatedStack } from '../operations/reconcile/evaluated-stack.ts';
 import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/partial-heal.ts';
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
+import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 

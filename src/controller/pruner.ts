@@ -2,14 +2,14 @@
 import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';
-import { listInventory } from '../operations/lifecycle/inventory.ts';
+import { findClaimingRequest } from '../operations/guards/claimed-stacks.ts';
+import { uninstallUndeclared } from '../operations/lifecycle/prune.ts';
 import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
-import { listUndeclaredInventory } from '../operations/lifecycle/undeclared-stacks.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../operations/reconcile/handover.ts';
-import { uninstallUndeclared } from '../operations/reconcile/prune.ts';
-import { findClaimingRequest } from '../operations/requests/claimed-stacks.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
+import { listInventory } from '../state/inventory.ts';
+import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { Recovery } from './recovery.ts';

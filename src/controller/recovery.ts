@@ -1,6 +1,6 @@
 // Finishes the work of crashed processes on one node: interrupted hooks, quiesced services and restores.
 import { asFault, type Fault } from '../core/fault.ts';
-import { listQuiescedStacks } from '../operations/backup/quiesce.ts';
+import { listQuiescedStacks } from '../operations/guards/quiesce-records.ts';
 import { getUnreportedFault, type ResumedHookRun } from '../operations/hooks/resume-interrupted.ts';
 import {
   formatResumedPhase,

@@ -1,7 +1,7 @@
 // Reports the outage of a node in the status of its stacks.
 import type { Fault } from '../core/fault.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
-import { isInInventory } from '../operations/lifecycle/inventory.ts';
+import { isInInventory } from '../state/inventory.ts';
 import type { ControllerScope } from './scope.ts';
 
 /** Skips the stacks that already show this outage, and the invalid ones that were never deployed. */

@@ -4,23 +4,19 @@ import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
 import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
-import { isQuiescedByBackup } from '../operations/backup/quiesce.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
 import { WorkerSlots } from '../operations/deploy/worker-slots.ts';
+import { findClaimingRequest } from '../operations/guards/claimed-stacks.ts';
+import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
+import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
 import { decide, getBlockedOutcome, getHoldOutcome } from '../operations/reconcile/decide.ts';
-import {
-  type EvaluatedStack,
-  getEvaluatedStack,
-  type StackEvaluation,
-} from '../operations/reconcile/evaluated-stack.ts';
 import { observeAgain } from '../operations/reconcile/observe-again.ts';
 import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
-import { listOutgoingStacks, publishUninstalled } from '../operations/reconcile/prune.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
-import { findClaimingRequest } from '../operations/requests/claimed-stacks.ts';
+import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';

@@ -1,7 +1,7 @@
 // Reports the stacks of nodes that the settings lack. Their records are kept, so that adding the node again resumes them.
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
-import { listInventory } from '../operations/lifecycle/inventory.ts';
+import { listInventory } from '../state/inventory.ts';
 import { FLEET, type FleetStatus } from './fleet-status.ts';
 import type { ControllerScope } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';

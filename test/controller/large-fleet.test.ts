@@ -4,8 +4,8 @@ import { openStore } from '../../src/adapters/sqlite/store.ts';
 import { Queue } from '../../src/controller/queue.ts';
 import { Resync } from '../../src/controller/resync.ts';
 import { Fault } from '../../src/core/fault.ts';
-import { markInstalling } from '../../src/operations/lifecycle/inventory.ts';
-import { listUndeclaredInventory } from '../../src/operations/lifecycle/undeclared-stacks.ts';
+import { markInstalling } from '../../src/state/inventory.ts';
+import { listUndeclaredInventory } from '../../src/state/undeclared-stacks.ts';
 import { declare, NodeFleet, READY } from './node-fleet.ts';
 
 let fleet: NodeFleet;

@@ -1,6 +1,6 @@
 // The cost of checking leases must not multiply with the size of a deploy.
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { withLeases } from '../../src/operations/with-leases.ts';
+import { withLeases } from '../../src/operations/guards/with-leases.ts';
 import { assertLeasesHeld } from '../../src/state/lease-scope.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 

@@ -1,7 +1,7 @@
 // The ways to lose a lease, and what the fence refuses afterwards.
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { withLeases } from '../../src/operations/with-leases.ts';
+import { withLeases } from '../../src/operations/guards/with-leases.ts';
 import { LEASE_MS } from '../../src/state/stack-lease.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 

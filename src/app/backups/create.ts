@@ -4,7 +4,7 @@ import { backup } from '../../operations/backup/backup.ts';
 import { backupGroup, type GroupBackupResult } from '../../operations/backup/backup-group.ts';
 import { clearBackupFailures } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isInInventory } from '../../operations/lifecycle/inventory.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { BackupResult } from '../../state/records/backup.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';

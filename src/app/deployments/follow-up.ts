@@ -5,7 +5,7 @@ import type { Cause } from '../../core/diff/change.ts';
 import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import { isLocked } from '../../state/leases.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import type { PlanView } from './plan.ts';

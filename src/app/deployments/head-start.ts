@@ -5,7 +5,7 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import { listInventory } from '../../state/inventory.ts';
 
 /** Loading blocks the process. For a larger fleet, calls in flight could reach their deadline although the engine answered. */
 const MAX_STACKS = 200;

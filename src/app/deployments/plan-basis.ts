@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { formatChange } from '../../core/plan/format.ts';
-import type { EvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import type { PlanView } from './plan.ts';
 
 interface StackBasis {

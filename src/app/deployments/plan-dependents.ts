@@ -3,8 +3,8 @@ import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { listJoinedContainers } from '../../core/diff/shared-mounts.ts';
 import { predictContainers, renewsNamespaces } from '../../core/plan/predict-containers.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { filterByNode, listInventory } from '../../operations/lifecycle/inventory.ts';
-import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
+import { filterByNode, listInventory } from '../../state/inventory.ts';
 
 /** `pruned` are project names. `select` returns the stacks that would be deployed. Held and waiting stacks affect no other stack. */
 export async function planDependents(

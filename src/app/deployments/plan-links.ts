@@ -5,7 +5,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listEarlierCopies } from '../../operations/reconcile/earlier-copies.ts';
-import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 
 /** Makes each copy of a stack follow the earlier ones, and refuses a stack that waits for a blocked one on another node. */

@@ -7,14 +7,14 @@ import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { filterByNode, findInventoryRecord } from '../../operations/lifecycle/inventory.ts';
 import { findAllHandovers } from '../../operations/reconcile/blocked-renames.ts';
-import type { StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
 import { findNodeHandovers } from '../../operations/reconcile/node-handover.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import type { OutgoingStacks } from '../../operations/reconcile/port-and-name-conflicts.ts';
+import type { StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import { filterByNode, findInInventory } from '../../state/inventory.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import type { HeadStart } from './head-start.ts';
 import { planDependents } from './plan-dependents.ts';
@@ -83,8 +83,7 @@ async function planNode(parent: OperationContext, node: string, input: NodePlanI
   const held = await findHolds(ctx, separate, snapshot, input.withoutData);
   const { observed } = index;
   const outage = observed.engineFault ?? observed.swarmFault;
-  const findFault = (name: string) =>
-    findObservationFault(observed, stacks.get(name), findInventoryRecord(ctx.deps, name));
+  const findFault = (name: string) => findObservationFault(observed, stacks.get(name), findInInventory(ctx.deps, name));
   const involved = outage ? [...names, ...filterByNode(outgoing.pruned, node).map(({ stack }) => stack)] : [];
   const observable = new Set(involved.filter((name) => !findFault(name)));
   const unreachable = new Map(outage && involved.some(findFault) ? [[node, outage]] : []);

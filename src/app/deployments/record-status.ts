@@ -11,11 +11,11 @@ import { deleteUndeclaredStatus } from '../../operations/lifecycle/delete-undecl
 import { type Conclusion, conclude } from '../../operations/reconcile/conclude.ts';
 import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
 import { getBlockedOutcome, getHoldOutcome, getIdleOutcome } from '../../operations/reconcile/decide.ts';
-import { type EvaluatedStack, getEvaluatedStack } from '../../operations/reconcile/evaluated-stack.ts';
 import { observeAgain } from '../../operations/reconcile/observe-again.ts';
 import { MANUAL_POLICY } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
 import { updateStackStatus } from '../../operations/reconcile/update-status.ts';
+import { type EvaluatedStack, getEvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../../operations/source/verify-revision.ts';
 import { isLocked } from '../../state/leases.ts';

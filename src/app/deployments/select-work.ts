@@ -9,9 +9,9 @@ import {
   NO_PENDING_RESTORES,
 } from '../../operations/reconcile/current-hold.ts';
 import { decide } from '../../operations/reconcile/decide.ts';
-import type { EvaluatedStack, StackEvaluation } from '../../operations/reconcile/evaluated-stack.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
+import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 

@@ -4,10 +4,10 @@ import { describeUnencrypted } from '../../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { getConnection, verifyEngine } from '../../operations/nodes/engine-identity.ts';
 import { listNodeStacks, listNodesInUse } from '../../operations/nodes/nodes-in-use.ts';
 import type { EngineIdentity } from '../../ports/node-connection.ts';
+import { listInventory } from '../../state/inventory.ts';
 
 export interface NodeStatus {
   readonly name: string;

@@ -1,8 +1,8 @@
 // What an operator may do through the controller's API, and the record of it.
 import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
-import { getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { StackInput } from '../call.ts';

@@ -6,9 +6,9 @@ import { formatStackId, getProjectName } from '../../core/state/stack-id.ts';
 import { UsageError } from '../../core/usage-error.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
 import { findRootStack } from '../../operations/source/stack-names.ts';
+import { listInventory } from '../../state/inventory.ts';
 import { fetchFleet } from '../source.ts';
 import { getScopeStack } from '../vault/access.ts';
 

@@ -3,12 +3,12 @@
 import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
-import { abandonMove, getActiveMove } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findClaimingRequest } from '../../operations/guards/claimed-stacks.ts';
+import { abandonMove, getActiveMove } from '../../operations/guards/quiesce-records.ts';
+import { assertNotReplaced, findReplacement } from '../../operations/lifecycle/replaced-copies.ts';
 import { isCreatedByRequest } from '../../operations/reconcile/request-stacks.ts';
-import { findClaimingRequest } from '../../operations/requests/claimed-stacks.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
-import { assertNotReplaced, findReplacement } from '../../operations/restore/replaced-copies.ts';
 import { isLocked } from '../../state/leases.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Detailed, StackInput } from '../call.ts';

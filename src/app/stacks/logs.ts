@@ -3,9 +3,9 @@
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isInInventory } from '../../operations/lifecycle/inventory.ts';
 import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
 import { getStackControl } from '../../operations/runtime/stack-control.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { StackInput, StreamCall } from '../call.ts';
 import { requireStack } from './lookup.ts';
 

@@ -9,8 +9,8 @@ import type { RuntimeKind } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listServices, reportService } from '../../core/swarm/service-report.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { findInInventory } from '../../operations/lifecycle/inventory.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 

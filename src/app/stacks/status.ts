@@ -5,8 +5,8 @@ import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/sta
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
-import { isQuiescedByBackup } from '../../operations/backup/quiesce.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { outlastsDeclaration } from '../../operations/reconcile/request-holds.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../core/swarm/service-report.ts';
 import { getServiceKey } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { listInventory } from '../../operations/lifecycle/inventory.ts';
+import { listInventory } from '../../state/inventory.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 
 export interface ContainerTrace {

@@ -12,7 +12,7 @@ import {
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { Dependencies } from '../../operations/dependencies.ts';
-import { isInInventory } from '../../operations/lifecycle/inventory.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { ControllerScope } from '../scope.ts';
 import type { Observation } from './observation.ts';
 

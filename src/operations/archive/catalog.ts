@@ -10,11 +10,12 @@ import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
+import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
+import { listOperationArchives } from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
-import { GROUP_BACKUP_EXPIRY_MS } from '../backup/backup-group.ts';
-import { getBackupSettings } from '../backup/backup-settings.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { getBackupSettings } from './backup-settings.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
 import { clearVerification, markAffectedArchives, markVerified } from './verification-records.ts';
@@ -367,10 +368,7 @@ export class ArchiveCatalog {
         for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
     // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
     // start.
-    const intents = state.request.intents.entries();
-    if (intents.size === 0) return needed;
-    const { listOperationArchives } = await import('../requests/request-operation.ts');
-    for (const [id, work] of intents) {
+    for (const [id, work] of state.request.intents.entries()) {
       // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
       if (this.#isRequestFinished(id)) continue;
       for (const archive of listOperationArchives(work)) needed.set(archive, `the request ${id}`);

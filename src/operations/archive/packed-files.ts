@@ -6,7 +6,7 @@ import { computeBlobOid } from '../../core/blob-oid.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import type { SyntheticFile } from '../../state/records/synthetic-commit.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { readArchiveBlob } from './read-archive.ts';
 
 /** Files are read roughly in the order of their paths, and so of their packs. */

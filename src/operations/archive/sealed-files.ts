@@ -6,7 +6,7 @@ import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import { leavesRepository } from '../overlay/paths.ts';
-import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../resolve/paths.ts';
+import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
 import { sealContent } from './sealed-content.ts';
 
 export interface SealedFile {

@@ -1,7 +1,9 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
+
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';
+import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
 import { type BackupOptions, backup } from './backup.ts';
 
@@ -11,9 +13,6 @@ export interface GroupBackupResult {
   readonly partial?: true;
   readonly members: readonly (BackupResult & { readonly stack: string })[];
 }
-
-/** The progress record of a crashed group backup expires after this time. */
-export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;
 
 /**
  * Throws NOT_FOUND if the group is unknown or a member is not deployed. A failure keeps the finished member archives.

@@ -6,10 +6,10 @@ import { findMissedBackup } from '../../core/status/backup-health.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
+import { getBackupSettings } from '../archive/backup-settings.ts';
 import type { OperationContext } from '../context.ts';
-import { listReplacements } from '../restore/replaced-copies.ts';
+import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { getBackupSettings } from './backup-settings.ts';
 
 export interface BackupStatus {
   /** The first that applies. `pending` means that the first backup is not due yet. */

@@ -6,8 +6,8 @@ import type { Desired } from '../../core/state/desired.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { PayloadSource } from '../../ports/payloads.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
+import { isOneShot } from '../lifecycle/restart-watch.ts';
 import type { BackupSource } from './capture/data-location.ts';
-import { isOneShot } from './restart-watch.ts';
 
 /** Selects the sources that are backed up to the restic repository. */
 export const selectResticSources = (

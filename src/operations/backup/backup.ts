@@ -1,5 +1,6 @@
 // Backs up one deployed stack: runs its hooks, quiesces it and archives its data. A failed backup leaves no archive.
 
+import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
@@ -14,27 +15,27 @@ import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts
 import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
+import { resolveBackupSettings } from '../archive/backup-settings.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
+import { getActiveMove } from '../guards/quiesce-records.ts';
+import { assertDataNotSwitching } from '../guards/switch-lock.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { isStoredOutsideDocker, listVolumesToCreate } from '../restore/plan/discards.ts';
-import { assertDataNotSwitching } from '../restore/switch/switch-lock.ts';
-import { openSwarmBackup } from '../runtime/swarm/data/backup-context.ts';
+import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
-import { withLeases } from '../with-leases.ts';
-import { resolveBackupSettings } from './backup-settings.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
 import { createBlobWriter } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
-import { getActiveMove, unquiesceStack } from './quiesce.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
+import { openSwarmBackup } from './swarm/backup-context.ts';
 
 export interface BackupOptions {
   readonly signal: AbortSignal;

@@ -20,10 +20,10 @@ import type { Desired } from '../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { leavesRepository } from '../overlay/paths.ts';
-import { getProjectDir, getTreeDir } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
+import { getProjectDir, getTreeDir } from '../stack-paths.ts';
 import { cleanPath, unescapeDollars } from './capture/live-mounts.ts';
 
 export interface MountedFolder {

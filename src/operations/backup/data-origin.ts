@@ -1,9 +1,9 @@
 // Records where a backup's data came from, so that retention can tell new storage from the storage of earlier backups.
 
+import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isTmpfsVolume } from '../restore/plan/discards.ts';
 import { getNodePaths } from './capture/host-roots.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
 

@@ -5,8 +5,8 @@ import { type BlobRef, type FileRecord, findFileError, type PackedFiles } from '
 import { Fault } from '../../core/fault.ts';
 import type { FileToWrite } from '../../ports/files.ts';
 import type { Source } from '../../ports/source.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import { withBlobReader } from '../source/blob-reader.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import type { BlobWriter } from './blob-writer.ts';
 
 /** Each blob costs a few fsyncs or requests, but it is shared exactly as long as its file is unchanged. */

@@ -19,11 +19,11 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { ReusablePayload } from '../../state/records/backup.ts';
 import { readArchive } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
+import { quiesceStack, restartQuiesced } from '../lifecycle/quiesce.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
-import { quiesceStack, restartQuiesced } from './quiesce.ts';
 import type { ReusablePayloads } from './reusable-payloads.ts';
 
 export interface SourceToRead {

@@ -6,8 +6,8 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
-import { withoutOmittedFiles } from '../resolve/paths.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { withoutOmittedFiles } from '../stack-paths.ts';
 import { type BlobWriter, readLastManifest } from './blob-writer.ts';
 import { type GitFile, storeGitFiles } from './project-files.ts';
 

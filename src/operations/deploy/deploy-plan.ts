@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { planDigest } from '../../engine/digest.ts';
 import type { PlanData } from '../../engine/plan.ts';
 import { findDuePhases, renderPhaseActions } from '../hooks/due-phases.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployTarget } from './deploy-run.ts';
 
 export interface DeployPlan {

@@ -6,7 +6,7 @@ import { planKey } from '../../engine/cache.ts';
 import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployScheduler } from './scheduler.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */

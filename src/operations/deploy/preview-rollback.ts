@@ -2,12 +2,12 @@
 
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { type HookPreview, previewHooks } from '../hooks/due-phases.ts';
 import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
-import { isInInventory } from '../lifecycle/inventory.ts';
-import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { findRollbackImages, findRollbackTarget } from './rollback.ts';
 

@@ -4,8 +4,8 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../context.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { withLeases } from '../with-leases.ts';
+import { withLeases } from '../guards/with-leases.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Applies `evaluated.diff.changes`. Throws PLAN_STALE if the stack was deployed since it was evaluated. */
 export function repairDrift(

@@ -3,7 +3,7 @@
 import { asFault } from '../../core/fault.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { rewriteAppliedFiles } from './steps/materialize.ts';
 

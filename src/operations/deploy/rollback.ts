@@ -11,7 +11,7 @@ import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 

@@ -8,7 +8,7 @@ import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 

@@ -8,7 +8,7 @@ import { startHook } from '../../hooks/run.ts';
 import { bindToCurrentLeases } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
-import { getStacksDir } from '../resolve/paths.ts';
+import { getStacksDir } from '../stack-paths.ts';
 import type { CompletedPhases } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';

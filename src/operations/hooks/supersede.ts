@@ -3,7 +3,7 @@ import { isPrePhase } from '../../core/hook/phase.ts';
 import type { HookRun } from '../../core/hook/run-state.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { OperationContext } from '../context.ts';
-import { selectActiveHold } from '../reconcile/active-holds.ts';
+import { selectActiveHold } from '../guards/active-holds.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 
 export const NEWER_REVISION_MESSAGE = 'a newer revision arrived';

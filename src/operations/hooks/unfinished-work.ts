@@ -2,8 +2,8 @@
 import { Fault } from '../../core/fault.ts';
 import { toHookResult } from '../../hooks/result.ts';
 import { isLocked } from '../../state/leases.ts';
-import { getQuiesceCause, listQuiescedStacks } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { getQuiesceCause, listQuiescedStacks } from '../guards/quiesce-records.ts';
 
 /** Describes a stack's interrupted hook runs, backups and restarts for display. */
 export function describeUnfinishedWork(ctx: OperationContext, stack: string): readonly string[] {

@@ -8,8 +8,8 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import { selectSwarmImages } from '../../core/swarm/images.ts';
 import type { ContainerEngine } from '../../ports/container-engine.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { EngineObserver } from '../nodes/engine-observer.ts';
 import type { Resolved } from '../resolve/resolved.ts';
-import type { EngineObserver } from '../runtime/engine-observer.ts';
 
 /** Leaves the model as it is while the tags point to the pinned images. */
 function pinModel(model: Model, pins: ImagePins, index: ObservedIndex): Model {

@@ -9,8 +9,8 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { ImagePins, ImageSelection } from '../../core/state/image-pin.ts';
 import { listUnpinnedServices, selectSwarmImages } from '../../core/swarm/images.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import type { EngineObserver } from '../runtime/engine-observer.ts';
+import type { EngineObserver } from '../nodes/engine-observer.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const MAX_REJECTED_IMAGES = 100;
 

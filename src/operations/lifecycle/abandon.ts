@@ -3,8 +3,8 @@ import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../context.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { listNodeData } from '../reconcile/node-data.ts';
-import { withLeases } from '../with-leases.ts';
 
 export function abandonStack(ctx: OperationContext, applied: Applied, signal: AbortSignal): Promise<RunRecord> {
   const { store, state, clock, redact } = ctx.deps;

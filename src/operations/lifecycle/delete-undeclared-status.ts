@@ -1,12 +1,12 @@
 // Deletes the status of stacks that git no longer declares and that were never deployed.
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
+import { isDeclared } from '../../state/undeclared-stacks.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isRestoredHold, outlastsDeclaration } from '../reconcile/request-holds.ts';
-import { isInInventory } from './inventory.ts';
-import { isDeclared } from './undeclared-stacks.ts';
 
 /**
  * A typical case is an invalid stack that was then removed from git. Nothing is deleted while the fleet has a load

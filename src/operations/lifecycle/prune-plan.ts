@@ -5,7 +5,7 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { listUndeclared } from './inventory.ts';
+import { listUndeclared } from '../../state/inventory.ts';
 
 export interface PrunePlan {
   /** The stacks whose containers and networks are to be removed. Volumes are never pruned. */

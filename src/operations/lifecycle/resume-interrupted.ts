@@ -1,11 +1,12 @@
 // Recovers a stack after a crash, before any other work on it: resumes its interrupted hooks and restarts its quiesced
 // services.
 
-import { listQuiescedStacks, unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { listQuiescedStacks } from '../guards/quiesce-records.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
-import { withLeases } from '../with-leases.ts';
+import { unquiesceStack } from './quiesce.ts';
 
 /** Lists the stacks with unfinished hooks or quiesced services, including those that a running process has locked. */
 export const listInterruptedStacks = (ctx: OperationContext): readonly string[] => [

@@ -8,16 +8,16 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
+import { selectActiveHold } from '../guards/active-holds.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
-import { selectActiveHold } from '../reconcile/active-holds.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { assertNotReplaced } from '../restore/replaced-copies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
-import { withLeases } from '../with-leases.ts';
-import { isInInventory } from './inventory.ts';
+import { assertNotReplaced } from './replaced-copies.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 

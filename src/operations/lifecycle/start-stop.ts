@@ -3,15 +3,15 @@
 
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
-import { unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import { assertNotReplaced } from '../restore/replaced-copies.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
-import { withLeases } from '../with-leases.ts';
-import { isInInventory } from './inventory.ts';
+import { unquiesceStack } from './quiesce.ts';
+import { assertNotReplaced } from './replaced-copies.ts';
 
 /**
  * Completed one-shot services are not started again, and replica counts stay as they are even if git declares others.

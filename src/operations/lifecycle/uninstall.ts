@@ -12,15 +12,15 @@ import { publishEvent } from '../../state/event-bus.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { trackUninstallPhases } from '../hooks/completed-phases.ts';
 import { tryLoadDeployedSubject } from '../hooks/load-revision.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { removeTrackedFiles } from '../mounted-files/tracked-files.ts';
 import { recordLeftData } from '../reconcile/node-change.ts';
+import { recordOrphanedVolumes } from '../runtime/orphaned-volumes.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
-import { withLeases } from '../with-leases.ts';
-import { recordOrphanedVolumes } from './orphaned-volumes.ts';
 
 /** Throws a Fault on failure. After a crash, calling it again completes the uninstall. */
 export async function uninstall(

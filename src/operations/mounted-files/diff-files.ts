@@ -9,9 +9,9 @@ import type { Desired, MountedContent } from '../../core/state/desired.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { getTreeDir, pathWithin } from '../resolve/paths.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
 
 const MAX_FILE_BYTES = 256 * 1024;
 const MAX_FILES = 50;

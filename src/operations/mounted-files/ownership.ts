@@ -6,7 +6,7 @@ import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts'
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { WritableFiles } from '../../state/records/files.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { followTrackedLinks, listStackMounts, type ResolvedStack, type StackMounts } from './stack-mounts.ts';
 
 export interface ServiceFile extends ChangedFile {

@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getStacksDir, pathWithin } from '../resolve/paths.ts';
+import { getStacksDir, pathWithin } from '../stack-paths.ts';
 import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mounts.ts';
 
 /** A source that is on neither host is created by the engine, as it is on a single host. */

@@ -6,10 +6,10 @@ import { isUpToDate, recordChoice, type Side } from '../../core/state/file-recor
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack, StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import { withLeases } from '../guards/with-leases.ts';
+import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
-import { withLeases } from '../with-leases.ts';
+import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { type Conflict, findConflicts } from './conflicts.ts';
 import { listFileRoots } from './roots.ts';
 import { getSavedDir } from './tracked-files.ts';

@@ -11,9 +11,9 @@ import { type ContainerMount, isWithin, listServiceMounts, trimSlashes } from '.
 import type { Desired } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import type { Source } from '../../ports/source.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 
 export interface ResolvedStack {
   readonly stack: LoadedStack;

@@ -8,7 +8,7 @@ import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasBlob } from '../overlay/local-data.ts';
-import { filesToWrite, getTreeDir } from '../resolve/paths.ts';
+import { filesToWrite, getTreeDir } from '../stack-paths.ts';
 import { listServiceFiles, loadOwnership } from './ownership.ts';
 import type { ResolvedStack } from './stack-mounts.ts';
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Store } from '../../ports/store.ts';
 import type { State } from '../../state/state.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import { getTreeDir } from '../stack-paths.ts';
 
 export function listTrackedPaths(store: Store, state: State, stateDir: string, node: string): readonly string[] {
   return store

@@ -2,9 +2,9 @@
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { filterByNode, listInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { filterByNode, listInventory } from '../lifecycle/inventory.ts';
 
 /** Lists the IDs of the stacks that may have resources on the node. */
 export const listNodeStacks = (deps: Pick<Dependencies, 'store' | 'state'>, node: string): readonly string[] =>

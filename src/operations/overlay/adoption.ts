@@ -8,8 +8,8 @@ import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { HostPaths, HostSides } from '../../ports/host-files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { findLocalData } from './local-data.ts';
 import { isAtOrBelow, trackedBelow } from './paths.ts';
 

@@ -6,8 +6,8 @@ import { listMountSources, type MountSource, rewriteMountSources } from '../../c
 import type { OverlayContent } from '../../core/render/project-context.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getProjectPath, getTreeDir } from '../resolve/paths.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
+import { getProjectPath, getTreeDir } from '../stack-paths.ts';
 import { isAtOrBelow, leavesRepository, toOutsidePath, trackedBelow } from './paths.ts';
 import { isWrittenTo, placeMounts } from './placement.ts';
 import { requireOverlay } from './setting.ts';

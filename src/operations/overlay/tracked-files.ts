@@ -7,7 +7,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { loadOwnership, type ServiceFile } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { getSavedDir } from '../mounted-files/tracked-files.ts';
-import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { filesToWrite, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { findLocalData, hasBlob } from './local-data.ts';
 import { isAtOrBelow, leavesRepository, trackedBelow } from './paths.ts';
 import { arePinned, pinMounts } from './pins.ts';

@@ -7,7 +7,7 @@ import {
 } from '../../core/preview/changed-stacks.ts';
 import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Condition, Reason } from '../../core/status/condition.ts';
-import { listInventory } from '../lifecycle/inventory.ts';
+import { listInventory } from '../../state/inventory.ts';
 import type { SectionInput } from '../pull-requests/section.ts';
 import { FleetReader } from '../source/fleet-reader.ts';
 

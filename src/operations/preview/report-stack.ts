@@ -9,9 +9,9 @@ import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { selectActiveHold } from '../guards/active-holds.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
-import { selectActiveHold } from '../reconcile/active-holds.ts';
-import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../reconcile/evaluated-stack.ts';
+import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 
 export interface ReportContext {
   readonly deps: Dependencies;

@@ -12,7 +12,7 @@ import type { NodePorts } from '../../ports/node.ts';
 import type { Source } from '../../ports/source.ts';
 import type { Swarm } from '../../ports/swarm.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getStacksDir, pathWithin } from '../resolve/paths.ts';
+import { getStacksDir, pathWithin } from '../stack-paths.ts';
 import type { ReadOnlySource } from './merged-source.ts';
 
 const MAX_READ_BYTES = 128 * 1024 * 1024;

@@ -17,7 +17,7 @@ import {
   readMergedChange,
 } from '../preview/deploy-results.ts';
 import { previewMerge } from '../preview/preview-merge.ts';
-import { getStacksDir } from '../resolve/paths.ts';
+import { getStacksDir } from '../stack-paths.ts';
 import type { Section, SectionInput, SectionProvider } from './section.ts';
 
 const PREVIEW_TIMEOUT_MS = 60_000;

@@ -4,8 +4,8 @@ import type { Hold } from '../../core/state/applied.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { isUnexpired, selectActiveHold } from '../guards/active-holds.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { isUnexpired, selectActiveHold } from './active-holds.ts';
 import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
 import { isCreatedByRequest } from './request-stacks.ts';
 

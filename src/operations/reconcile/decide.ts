@@ -3,7 +3,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { checkDeployWindows } from '../../core/status/deploy-window.ts';
 import { nextHealMs } from '../../core/status/heal-backoff.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
-import type { EvaluatedStack, StackEvaluation } from './evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { Policy } from './policy.ts';
 import type { StackFacts } from './stack-facts.ts';
 

@@ -27,16 +27,16 @@ import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.t
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
+import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
-import { getTreeDir, withoutOmittedFiles } from '../resolve/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import type { Resolver } from '../resolve/resolver.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { getTreeDir, withoutOmittedFiles } from '../stack-paths.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
-import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from './evaluated-stack.ts';
 import { findHandovers } from './handover.ts';
 import { checkNodeChange } from './node-change.ts';
 import { type FleetAccess, findNodeHandovers } from './node-handover.ts';

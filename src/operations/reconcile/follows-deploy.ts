@@ -4,7 +4,7 @@ import type { Cause } from '../../core/diff/change.ts';
 import { findExternalContainer } from '../../core/diff/namespaces.ts';
 import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const REJOIN_CAUSES: ReadonlySet<Cause> = new Set(['stranger-replaced', 'shared-mounts-changed', 'namespace-lost']);
 const KNOCK_ON_CAUSES: ReadonlySet<Cause> = new Set(['parent-recreated', 'dependency-anew']);

@@ -3,8 +3,8 @@
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { filterByNode } from '../lifecycle/inventory.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import { filterByNode } from '../../state/inventory.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import {
   addressesOverlap,
   formatPort,

@@ -3,7 +3,7 @@
 import type { Applied } from '../../core/state/applied.ts';
 import { computeHooksDigest } from '../hooks/hooks-digest.ts';
 import { dropRecordedUpdates, hasImageUpdates } from '../images/stack-images.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Whether the stack needs a deploy, even if only to update its applied record. */
 export function needsWork(evaluated: EvaluatedStack): boolean {

@@ -9,7 +9,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
-import { getTreeDir, pathWithin } from '../resolve/paths.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
 
 /** Returns the dependencies of a node, or throws NODE_UNKNOWN. */
 export type NodeLocator = (node: string) => Dependencies;

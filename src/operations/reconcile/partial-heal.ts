@@ -11,7 +11,7 @@ import type { OperationContext } from '../context.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Keeps the safe repairs of all services but the `excluded` ones. */
 export function planPartialHeal(

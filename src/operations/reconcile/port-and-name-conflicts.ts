@@ -9,7 +9,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { Desired, PublishedPort as Port } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { filterByNode } from '../lifecycle/inventory.ts';
+import { filterByNode } from '../../state/inventory.ts';
 import {
   addressesOverlap,
   type Claimant,

@@ -8,8 +8,8 @@ import type { DesiredService } from '../../core/state/desired.ts';
 import { listServiceMounts } from '../../core/state/desired-mounts.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
-import { getTreeDir, pathWithin } from '../resolve/paths.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
 
 export interface LostData {
   /** For example `volume shop_data`. */

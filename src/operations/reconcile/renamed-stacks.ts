@@ -4,7 +4,7 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { findFormerStacks } from '../../core/plan/renames.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { type LostData, listLostData } from './renamed-data.ts';
 

@@ -5,8 +5,8 @@ import type { Applied } from '../../core/state/applied.ts';
 import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import type { State } from '../../state/state.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
+import { listUndeclaredApplied } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listUndeclaredApplied } from '../lifecycle/undeclared-stacks.ts';
 
 /**
  * Deletes the records of an uninstalled stack, including its synthetic commit. Unless `isDataRemoved` is set, the names

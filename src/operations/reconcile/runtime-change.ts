@@ -9,11 +9,11 @@ import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts
 import { listEligibleNodes } from '../../core/swarm/constraints.ts';
 import { requireSwarm } from '../../core/swarm/require-swarm.ts';
 import { getHostname } from '../../core/swarm/service-report.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findInInventory } from '../lifecycle/inventory.ts';
-import { locateSwarmVolumes } from '../lifecycle/orphaned-volumes.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { locateSwarmVolumes } from '../runtime/orphaned-volumes.ts';
 import { listAnonymousVolumes } from './node-data.ts';
 
 const NAMES: Readonly<Record<RuntimeKind, string>> = { compose: 'Compose', swarm: 'Swarm' };

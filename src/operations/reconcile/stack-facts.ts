@@ -7,7 +7,7 @@ import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { followsOtherDeploy } from './follows-deploy.ts';
 import { needsWork } from './needs-work.ts';
 import { readHealTimes } from './update-status.ts';

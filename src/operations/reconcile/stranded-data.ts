@@ -9,8 +9,8 @@ import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { checkAdoption } from '../overlay/adoption.ts';
 import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
-import { getTreeDir } from '../resolve/paths.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir } from '../stack-paths.ts';
 
 const MAX_FILES_SHOWN = 5;
 const MAX_FILES_SEARCHED = 10_000;

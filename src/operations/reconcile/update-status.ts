@@ -7,7 +7,7 @@ import { summarizeHealth } from '../../core/status/health.ts';
 import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
-import type { EvaluatedStack } from './evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;

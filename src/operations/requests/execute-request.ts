@@ -12,12 +12,17 @@ import type { Receipt } from '../../ports/ledger.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { runUnfenced } from '../../state/lease-scope.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
+import {
+  getOperationStack,
+  listChangedStacks,
+  listOperationStacks,
+  listRestoreTargets,
+} from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
-import { withLeases } from '../with-leases.ts';
-import { listChangedStacks } from './claimed-stacks.ts';
 import { authoriseAtTip, fingerprintDeployed } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
@@ -28,10 +33,7 @@ import {
   describeOperationChanges,
   executeRequestOperation,
   findConflictingRecord,
-  getOperationStack,
   listOperationLeases,
-  listOperationStacks,
-  listRestoreTargets,
   planRequestOperation,
 } from './request-operation.ts';
 import { finishRequest, getRequestStack, type RequestLog, recordTransition, recordWaiting } from './request-status.ts';

@@ -3,11 +3,11 @@
 import { asFault } from '../../core/fault.ts';
 import { listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
+import { listRestoreTargets } from '../../state/request-subjects.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { NO_PENDING_RESTORES, type PendingRestores } from '../reconcile/current-hold.ts';
 import { createUnrestoredHold } from '../reconcile/request-holds.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
-import { listRestoreTargets } from './request-operation.ts';
 
 /** Read-only, and never throws. A read failure is returned as `unknown`, because any stack could be affected. */
 export async function findPendingRestores(deps: Dependencies, tip: string): Promise<PendingRestores> {

@@ -11,10 +11,10 @@ import { listStackServices } from '../../core/swarm/stack-objects.ts';
 import { mountsVolume } from '../../core/swarm/volume-placement.ts';
 import { canonicalJson, sha256 } from '../../engine/digest.ts';
 import { clearGenerationVolumes } from '../../state/data-generations.ts';
+import { listInventory, listUndeclared } from '../../state/inventory.ts';
 import type { PurgePlan } from '../../state/records/request-intent.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { OperationContext } from '../context.ts';
-import { listInventory, listUndeclared } from '../lifecycle/inventory.ts';
 import { listOrphanedVolumes } from '../lifecycle/uninstall.ts';
 import { deleteRequestStack, isCreatedByRequest } from '../reconcile/request-stacks.ts';
 import {

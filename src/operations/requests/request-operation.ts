@@ -5,15 +5,16 @@ import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { getRecoverTarget, getRequestTarget, type Request } from '../../core/spec/kinds/request.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { RequestOperation } from '../../state/records/request-intent.ts';
+import { listRestoreTargets } from '../../state/request-subjects.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
+import { findReplacement } from '../lifecycle/replaced-copies.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { computeCloneDigest, findNameConflict, planClone } from '../restore/clone/plan-clone.ts';
 import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';
 import { planTransfer } from '../restore/plan-transfer.ts';
-import { computeRecoverDigest, listRecoverSteps, planRecover } from '../restore/recover/plan-recover.ts';
+import { computeRecoverDigest, planRecover } from '../restore/recover/plan-recover.ts';
 import { recover } from '../restore/recover/recover.ts';
-import { findReplacement } from '../restore/replaced-copies.ts';
 import { type RestoreOptions, restore, resumeRestore } from '../restore/restore.ts';
 import { planPurge, purge, purgeDigest } from './purge.ts';
 import { findRequestOutage } from './request-nodes.ts';
@@ -129,33 +130,6 @@ export function findConflictingRecord({ deps }: OperationContext, id: string, wo
   if (hasRecord) return id;
   const names = work.operation === 'restore' ? [id] : listRestoreTargets(work).map((target) => `${id}-${target}`);
   return names.find((name) => deps.state.request.restores.get(name) !== null) ?? null;
-}
-
-/** Returns the stack under which events and runs are recorded. A recovery uses its first stack. */
-export function getOperationStack(work: RequestOperation): string {
-  if (work.operation === 'purge') return work.plan.stack;
-  if (work.operation === 'recover') return listRecoverSteps(work.plan)[0]?.target ?? '@fleet';
-  return work.plan.target;
-}
-
-/** Lists the stacks that the operation restores from an archive. */
-export function listRestoreTargets(work: RequestOperation): readonly string[] {
-  if (work.operation === 'purge') return [];
-  return work.operation === 'recover' ? listRecoverSteps(work.plan).map((step) => step.target) : [work.plan.target];
-}
-
-/** Lists the operation's source and target stacks. */
-export const listOperationStacks = (work: RequestOperation): readonly string[] =>
-  work.operation === 'recover'
-    ? listRecoverSteps(work.plan).flatMap(({ stack, target, replaces }) => (replaces ? [stack, target] : target))
-    : [work.plan.stack, ...listRestoreTargets(work)];
-
-/** Lists the archives that the operation needs until it finishes. */
-export function listOperationArchives(work: RequestOperation): readonly string[] {
-  if (work.operation === 'purge') return [];
-  if (work.operation === 'recover')
-    return [work.plan.archive, ...listRecoverSteps(work.plan).map((step) => step.restore.archive)];
-  return work.plan.archive === null ? [] : [work.plan.archive];
 }
 
 /**

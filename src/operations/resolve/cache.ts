@@ -7,10 +7,10 @@ import type { Desired, Model } from '../../core/state/desired.ts';
 import type { ResolveMetadata } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isPlacementCurrent } from '../overlay/relocate-mounts.ts';
+import { getProjectDir } from '../stack-paths.ts';
 import { renderDeclaration } from './declaration.ts';
 import { readHostFingerprint } from './host-watch.ts';
 import { stageInputs } from './inputs/stage-inputs.ts';
-import { getProjectDir } from './paths.ts';
 import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import { fingerprintSecrets, hideSecrets } from './secrets.ts';
 

@@ -4,9 +4,9 @@ import { isDockerIgnored } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
 import { basename, isBelow } from '../../core/spec/repository-path.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { getProjectPath, getStacksDir, pathWithin } from '../stack-paths.ts';
 import { describeUntraced } from './inputs/input-files.ts';
 import type { Scratch } from './inputs/scratch.ts';
-import { getProjectPath, getStacksDir, pathWithin } from './paths.ts';
 import { isOnOwnNode, type Resolution } from './resolution.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */

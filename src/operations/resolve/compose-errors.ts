@@ -3,10 +3,10 @@
 import type { Fault } from '../../core/fault.ts';
 import { locateComposeError, suggestComposeKey } from '../../core/spec/validate/compose-errors.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 import { describeUnset, SET_VARIABLE_HELP } from './check-variables.ts';
 import { replaceScratch, type Scratch } from './inputs/scratch.ts';
 import type { Finding } from './invalid-stack.ts';
-import { MAX_PROJECT_FILE_BYTES } from './paths.ts';
 import type { Resolution } from './resolution.ts';
 
 /** Compose quotes the line of an env file that it cannot parse. The values in that line are not known, so they cannot be redacted. */

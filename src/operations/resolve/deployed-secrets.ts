@@ -1,8 +1,8 @@
 // Registers a deployed stack's secrets for redaction, for work that shows or stores its output without planning it.
 import { Fault } from '../../core/fault.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
-import { findInInventory } from '../lifecycle/inventory.ts';
 import { renderDeclaration } from './declaration.ts';
 import { InvalidStack } from './invalid-stack.ts';
 import { hideSecrets } from './secrets.ts';

@@ -11,11 +11,11 @@ import type { HostFileStat, StatOptions } from '../../ports/host-files.ts';
 import type { FileScan, HostFile } from '../../state/records/resolve.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { ComposeSources } from './compose-sources.ts';
 import { UNREADABLE } from './host-watch.ts';
 import { TrackedFiles } from './inputs/tracked-files.ts';
 import { type Finding, InvalidStack } from './invalid-stack.ts';
-import { getTreeDir } from './paths.ts';
 
 export interface ResolveRequest {
   readonly stack: LoadedStack;

@@ -5,7 +5,7 @@ import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { formatStackAddress } from '../../core/state/stack-address.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import type { Vault } from '../../ports/vault.ts';
-import { isInInventory } from '../lifecycle/inventory.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import { listDeployedStacks } from '../source/stack-names.ts';
 import type { Resolution } from './resolution.ts';
 

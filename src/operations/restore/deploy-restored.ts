@@ -10,8 +10,8 @@ import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { deploy } from '../deploy/deploy.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
 import { NO_OUTGOING_STACKS, type OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 /** Returns undefined if the request asked for the current images. */
 export async function loadArchivedImages(

@@ -8,12 +8,12 @@ import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { createRestoredHold } from '../reconcile/request-holds.ts';
-import { getTreeDir } from '../resolve/paths.ts';
-import { findVolumeNode } from '../runtime/swarm/data/restore-context.ts';
 import { readCurrentFleet } from '../source/current-fleet.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { isInOverlay } from './plan/discards.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { RESTORE_GRACE_MS } from './retained-data.ts';
+import { findVolumeNode } from './swarm/restore-context.ts';
 import { releaseUsers } from './switch/data-switch.ts';
 import { recordOverlayFiles } from './switch/restored-files.ts';
 

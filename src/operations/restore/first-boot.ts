@@ -13,13 +13,13 @@ import { computeSyntheticId, createSyntheticFile, putSyntheticCommit } from '../
 import type { OperationContext } from '../context.ts';
 import { clearHookRun } from '../hooks/run-history.ts';
 import { runPhase } from '../hooks/run-phase.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { removeScratchVolumes } from '../runtime/swarm/data/cluster-volumes.ts';
-import { getPlannedRuntime } from '../runtime/swarm/data/restore-context.ts';
 import { stopStackServices } from '../runtime/swarm/data/stop-services.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { getPlannedRuntime } from './swarm/restore-context.ts';
 
 export interface BootOptions {
   readonly signal: AbortSignal;

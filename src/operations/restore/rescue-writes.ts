@@ -2,8 +2,8 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { backup } from '../backup/backup.ts';
-import { deleteQuiesceRecords, getActiveMove } from '../backup/quiesce.ts';
-import { stopForGood } from './replaced-copies.ts';
+import { deleteQuiesceRecords, getActiveMove } from '../guards/quiesce-records.ts';
+import { stopForGood } from '../lifecycle/replaced-copies.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 
 /** A stack that never became ready may still have acknowledged writes. It is idempotent. */

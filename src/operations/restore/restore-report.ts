@@ -6,7 +6,7 @@ import type { PublishedPort, VolumeOwner } from '../../core/state/desired.ts';
 import { canonicalJson } from '../../engine/digest.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import type { OperationContext } from '../context.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { toRestoredVar, toTargetScope } from './plan/synthetic-stack.ts';
 import { openVaultValues } from './vault-values.ts';
 

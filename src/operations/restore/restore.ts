@@ -7,17 +7,16 @@ import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
-import { unquiesceStack } from '../backup/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { findInterruption } from '../runtime/node-outage.ts';
-import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from '../runtime/swarm/data/restore-context.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
-import { withLeases } from '../with-leases.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
 import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
@@ -28,6 +27,7 @@ import { formatRestoreReport, reportRestore } from './restore-report.ts';
 import { restoreSecrets } from './restore-secrets.ts';
 import { rollBack } from './roll-back.ts';
 import { removeStagedData, stageData } from './stage-data.ts';
+import { assertPlannedNodes, assertRestoredPins, openRestoreContext } from './swarm/restore-context.ts';
 import { dropDeployedUsers, releaseProviders, switchData } from './switch/data-switch.ts';
 
 export interface RestoreOptions {

@@ -11,8 +11,8 @@ import type { State } from '../../state/state.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getRetainedDir, getStacksDir } from '../resolve/paths.ts';
 import { hasEnded, isTaskContainer, listVolumeUsers, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
+import { getRetainedDir, getStacksDir } from '../stack-paths.ts';
 
 /** How long the data that a restore replaced is kept. */
 export const RESTORE_GRACE_MS = 7 * 24 * 60 * 60_000;

@@ -5,12 +5,11 @@ import { getProjectName } from '../../core/state/stack-id.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
-import { unquiesceStack } from '../backup/quiesce.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
+import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { needsWork } from '../reconcile/needs-work.ts';
-import { getTreeDir } from '../resolve/paths.ts';
-import { getPlannedRuntime } from '../runtime/swarm/data/restore-context.ts';
 import { removePlaintext } from '../sops/plaintext.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
@@ -18,6 +17,7 @@ import type { RestoreJournal } from './restore-journal.ts';
 import { listProjectVolumes } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
 import { removeStagedData } from './stage-data.ts';
+import { getPlannedRuntime } from './swarm/restore-context.ts';
 import { releaseProviders, releaseUsers, removeSwitchLeftovers, undoSwitch } from './switch/data-switch.ts';
 
 /** Returns the stack to its previous data and revision. It is idempotent, and is resumed later if it fails. */

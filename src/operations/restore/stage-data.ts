@@ -9,7 +9,7 @@ import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { protectSealed, restoreSealedIn } from '../archive/sealed-files.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';
 import { removeEscapingLinks, stagePath } from './stage-paths.ts';

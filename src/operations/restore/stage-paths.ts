@@ -7,7 +7,7 @@ import type { StagedFolder } from '../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { resolveRealPath } from '../backup/capture/host-roots.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import { locateLivePath } from './plan/archived-paths.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { removeDataFolder } from './retained-data.ts';

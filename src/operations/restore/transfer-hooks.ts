@@ -1,10 +1,10 @@
 // Runs the hooks of a recovery, clone or move: the pre phases on the source stack and the post phases on the target.
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { OperationContext } from '../context.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
-import { withLeases } from '../with-leases.ts';
 
 /** Persists the completed phases, so that they do not run again after a crash. */
 export interface CompletedPhaseLog {

@@ -1,7 +1,7 @@
 // Finds the changes that Windlass refuses to make, because they would harm data or another project.
 import { CAUSES, type Cause } from '../../core/diff/change.ts';
 import { Fault, type FaultCode } from '../../core/fault.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 const REFUSALS: Partial<Record<Cause, FaultCode>> = {
   'foreign-project': 'PROJECT_CONFLICT',

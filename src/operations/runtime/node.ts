@@ -3,7 +3,7 @@ import { Fault } from '../../core/fault.ts';
 import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
 import type { NodePorts } from '../../ports/node.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { EngineObserver } from './engine-observer.ts';
+import { EngineObserver } from '../nodes/engine-observer.ts';
 import { RUNTIMES } from './registry.ts';
 import type { StackRuntime } from './stack-runtime.ts';
 import { createSwarmUsageCheck } from './swarm-usage.ts';

@@ -2,8 +2,8 @@
 
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import type { Dependencies } from '../dependencies.ts';
+import type { EngineObserver } from '../nodes/engine-observer.ts';
 import { ComposeRuntime } from './compose/compose-runtime.ts';
-import type { EngineObserver } from './engine-observer.ts';
 import type { StackRuntime } from './stack-runtime.ts';
 import { SwarmRuntime } from './swarm/swarm-runtime.ts';
 

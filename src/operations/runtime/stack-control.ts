@@ -1,7 +1,7 @@
 // The interface of the manual commands that act on a running stack, and its implementation for each runtime.
 import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
-import { findInInventory } from '../lifecycle/inventory.ts';
 import { changeComposeRunState, readComposeLogs } from './compose/control.ts';
 import type { LogRequest, RunStateChange, RunStateRequest } from './control-types.ts';
 import { readSwarmLogs } from './swarm/logs.ts';

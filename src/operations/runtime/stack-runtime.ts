@@ -6,7 +6,7 @@ import type { RequiredImages } from '../../core/images/required-images.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { Health, HealthProblem } from '../../core/status/health.ts';
-import type { EvaluatedStack } from '../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
 export interface RunContext {
   readonly signal: AbortSignal;

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
-import { filesToWrite, pathWithin } from '../resolve/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
+import { filesToWrite, pathWithin } from '../stack-paths.ts';
 import type { EncryptedFile } from './decrypt.ts';
 import { MAX_ENCRYPTED_BYTES } from './plaintext.ts';
 

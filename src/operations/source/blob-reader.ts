@@ -1,6 +1,6 @@
 // Reads the contents of a stack's files, as one stream if there are many and their order is known.
 import type { Source } from '../../ports/source.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../resolve/paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
 
 /** A stream starts a process, which fewer reads do not make up for. */
 const MIN_STREAMED_BLOBS = 100;

@@ -6,7 +6,7 @@ import { MAX_TEXT_BYTES } from '../../core/spec/yaml.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { HostFiles } from '../../ports/host-files.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { getTreeDir } from '../resolve/paths.ts';
+import { getTreeDir } from '../stack-paths.ts';
 import type { ComposeQueries } from './compose-queries.ts';
 import { listManagedProjects } from './stack-names.ts';
 

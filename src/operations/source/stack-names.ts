@@ -1,10 +1,10 @@
 // What the state directory and the source URL contribute to the names of stacks.
 import type { DeployedStack, LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { listInventory } from '../../state/inventory.ts';
 import type { State } from '../../state/state.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { listInventory } from '../lifecycle/inventory.ts';
-import { getStacksDir } from '../resolve/paths.ts';
+import { getStacksDir } from '../stack-paths.ts';
 
 /** The folder name that `git clone URL` chooses. */
 export function getRepositoryName(url: string): string {

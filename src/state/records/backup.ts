@@ -62,3 +62,6 @@ export interface FailingReplica {
   /** The last error message, with secrets redacted. */
   readonly message: string;
 }
+
+/** The progress record of a crashed group backup expires after this time. */
+export const GROUP_BACKUP_EXPIRY_MS = 86_400_000;

@@ -6,7 +6,7 @@ import { withRepository } from '../../../src/adapters/archive/with-repository.ts
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
-import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
+import { getTreeDir } from '../../../src/operations/stack-paths.ts';
 import type { BlobRepository } from '../../../src/ports/blob-repository.ts';
 import { putGeneration } from '../../../src/state/data-generations.ts';
 import { windlass } from '../../cli/fake-terminal.ts';

@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { resolveBackupSettings } from '../../../src/operations/backup/backup-settings.ts';
+import { resolveBackupSettings } from '../../../src/operations/archive/backup-settings.ts';
 import { planCapture } from '../../../src/operations/backup/capture/plan-capture.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
-import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
+import { getTreeDir } from '../../../src/operations/stack-paths.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 

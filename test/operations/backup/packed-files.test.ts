@@ -14,10 +14,11 @@ import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { createBlobWriter } from '../../../src/operations/backup/blob-writer.ts';
 import { MAX_UNPACKED_FILES } from '../../../src/operations/backup/project-files.ts';
-import { getTreeDir } from '../../../src/operations/resolve/paths.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
-import { listRecoverSteps, planRecover } from '../../../src/operations/restore/recover/plan-recover.ts';
+import { planRecover } from '../../../src/operations/restore/recover/plan-recover.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
+import { getTreeDir } from '../../../src/operations/stack-paths.ts';
+import { listRecoverSteps } from '../../../src/state/request-subjects.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
 

@@ -4,7 +4,8 @@ import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
-import { listQuiescedStacks, quiesceStack, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
+import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
+import { quiesceStack, unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 

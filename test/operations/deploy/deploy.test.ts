@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { findRollbackTarget, recordManualRollback } from '../../../src/operations/deploy/rollback.ts';
-import { listInventory } from '../../../src/operations/lifecycle/inventory.ts';
 import { planPrune } from '../../../src/operations/lifecycle/prune-plan.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
-import type { EvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
 import { updateStackStatus } from '../../../src/operations/reconcile/update-status.ts';
+import type { EvaluatedStack } from '../../../src/operations/resolve/evaluated-stack.ts';
+import { listInventory } from '../../../src/state/inventory.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

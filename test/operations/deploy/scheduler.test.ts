@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { indexObserved } from '../../../src/core/diff/observed-index.ts';
 import { DeployScheduler } from '../../../src/operations/deploy/scheduler.ts';
-import type { EvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
+import { EngineObserver } from '../../../src/operations/nodes/engine-observer.ts';
+import type { EvaluatedStack } from '../../../src/operations/resolve/evaluated-stack.ts';
 import { ComposeRuntime } from '../../../src/operations/runtime/compose/compose-runtime.ts';
-import { EngineObserver } from '../../../src/operations/runtime/engine-observer.ts';
 import type { ContainerEngine } from '../../../src/ports/container-engine.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

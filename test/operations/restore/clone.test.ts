@@ -5,16 +5,16 @@ import { liftHolds } from '../../../src/app/stacks/holds.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Move } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
-import { listQuiescedStacks, unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import type { Dependencies } from '../../../src/operations/dependencies.ts';
+import { selectActiveHold } from '../../../src/operations/guards/active-holds.ts';
+import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
+import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { listOrphanedVolumes } from '../../../src/operations/lifecycle/uninstall.ts';
-import { selectActiveHold } from '../../../src/operations/reconcile/active-holds.ts';
 import {
   computeOperationDigest,
   describeOperationChanges,
   executeRequestOperation,
-  getOperationStack,
   listOperationLeases,
   planRequestOperation,
 } from '../../../src/operations/requests/request-operation.ts';
@@ -26,6 +26,7 @@ import { planRestore } from '../../../src/operations/restore/plan/plan-restore.t
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { ClonePlan } from '../../../src/state/records/clone.ts';
+import { getOperationStack } from '../../../src/state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';

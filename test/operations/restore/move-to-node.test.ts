@@ -4,15 +4,15 @@ import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
-import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
-import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
-import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
 import {
   findReplacement,
   listReplacements,
   stopReachableCopies,
   stopReplacedCopies,
-} from '../../../src/operations/restore/replaced-copies.ts';
+} from '../../../src/operations/lifecycle/replaced-copies.ts';
+import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
+import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
+import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';

@@ -13,18 +13,17 @@ import {
   computeOperationDigest,
   describeOperationChanges,
   executeRequestOperation,
-  getOperationStack,
   listOperationLeases,
   planRequestOperation,
 } from '../../../src/operations/requests/request-operation.ts';
 import {
   computeRecoverDigest,
-  listRecoverSteps,
   planRecover,
   type RecoverRequest,
 } from '../../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../../src/operations/restore/recover/recover.ts';
 import type { RecoverPlan } from '../../../src/state/records/recover.ts';
+import { getOperationStack, listRecoverSteps } from '../../../src/state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp, uses } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';

@@ -5,7 +5,7 @@ import { backup } from '../../../src/operations/backup/backup.ts';
 import { scaleStack } from '../../../src/operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { uninstall } from '../../../src/operations/lifecycle/uninstall.ts';
-import type { EvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../../src/operations/resolve/evaluated-stack.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const { signal } = new AbortController();

@@ -1,6 +1,6 @@
 // A Swarm stack named `shop` on a simulated cluster of three nodes, deployed manually or by a controller.
 import type { ContainerSpec } from '../../../src/core/swarm/objects.ts';
-import { getEvaluatedStack } from '../../../src/operations/reconcile/evaluated-stack.ts';
+import { getEvaluatedStack } from '../../../src/operations/resolve/evaluated-stack.ts';
 import { declare, NodeFleet } from '../../controller/node-fleet.ts';
 
 export const WEB = { image: 'windlass-test/web:1' };

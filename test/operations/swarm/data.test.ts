@@ -5,14 +5,14 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { listConstraints } from '../../../src/core/swarm/constraints.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { validateBackupGlobs } from '../../../src/operations/backup/data-locations.ts';
-import { unquiesceStack } from '../../../src/operations/backup/quiesce.ts';
 import { loadDeployedSubject } from '../../../src/operations/hooks/load-revision.ts';
-import { recordOrphanedVolumes } from '../../../src/operations/lifecycle/orphaned-volumes.ts';
+import { unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { listRequestDiscards } from '../../../src/operations/requests/request-discards.ts';
 import { computeOperationDigest, executeRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { drill } from '../../../src/operations/restore/drill/drill.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
+import { recordOrphanedVolumes } from '../../../src/operations/runtime/orphaned-volumes.ts';
 import { CrashingProcess, faultOf, never } from '../../sim/restore-world.ts';
 import { CONFIGURED, declareShop, pinTo, SwarmDataWorld } from '../../sim/swarm-data-world.ts';
 

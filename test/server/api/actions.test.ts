@@ -3,12 +3,12 @@
 import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
+import { withLeases } from '../../../src/operations/guards/with-leases.ts';
 import {
   createMovedHold,
   createRestoredHold,
   createUnrestoredHold,
 } from '../../../src/operations/reconcile/request-holds.ts';
-import { withLeases } from '../../../src/operations/with-leases.ts';
 import { ROUTES } from '../../../src/server/api/routes.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
 import { expectDocumentedResult } from './api-client.ts';

@@ -1,8 +1,8 @@
 // Reports the stacks whose backups fail, are overdue or leave data out.
 import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
+import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
 import { type BackupStatus, getBackupStatus } from '../../../operations/backup/backup-schedule.ts';
-import { getBackupSettings } from '../../../operations/backup/backup-settings.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import type { CheckResult } from './check-result.ts';

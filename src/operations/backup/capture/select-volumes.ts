@@ -1,4 +1,6 @@
 // Decides which named, external and anonymous volumes a backup reads.
+
+import { isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isAnonymousKey } from '../../../core/render/private-data.ts';
 import {
@@ -9,7 +11,6 @@ import {
 } from '../../../core/spec/backup-selection.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
 import type { VolumeFacts } from '../../../ports/payloads.ts';
-import { isTmpfsVolume } from '../../restore/plan/discards.ts';
 import { describeAnonymousVolume } from '../data-locations.ts';
 import {
   type BackupSource,

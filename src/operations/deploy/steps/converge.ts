@@ -6,7 +6,7 @@ import { Fault } from '../../../core/fault.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
 
 /**

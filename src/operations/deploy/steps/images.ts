@@ -4,7 +4,7 @@ import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { recordBuiltImages } from '../../images/built-images.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 const DEADLINE_MS = 30 * 60_000;

@@ -6,16 +6,16 @@ import type { Step } from '../../../engine/step.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
 import type { State } from '../../../state/state.ts';
 import type { OperationContext } from '../../context.ts';
+import { assertDataNotSwitching } from '../../guards/switch-lock.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
-import { assertDataNotSwitching } from '../../restore/switch/switch-lock.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { isPlaintextCurrent, writePlaintext } from '../../sops/plaintext.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
 export function materialize(run: DeployRun): Step<DeployTarget> {

@@ -2,7 +2,6 @@
 
 import { describeAction } from '../../../core/hook/action.ts';
 import type { Step } from '../../../engine/step.ts';
-import { unquiesceStack } from '../../backup/quiesce.ts';
 import { getAttemptOperation } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
@@ -10,6 +9,7 @@ import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-histor
 import { runPhase } from '../../hooks/run-phase.ts';
 import { isSuspended } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
+import { unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 
 /** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */

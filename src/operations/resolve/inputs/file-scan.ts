@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { detectEncryption } from '../../../core/spec/encrypted-file.ts';
 import type { FileScan } from '../../../state/records/resolve.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
-import { filesToWrite } from '../paths.ts';
+import { filesToWrite } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 
 const MAX_STORED_PATHS = 1_000;

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
 import type { FileToWrite } from '../../../ports/files.ts';
 import { withBlobReader } from '../../source/blob-reader.ts';
-import { filesToWrite, getProjectPath } from '../paths.ts';
+import { filesToWrite, getProjectPath } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { scanFiles } from './file-scan.ts';
 

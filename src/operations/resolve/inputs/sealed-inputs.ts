@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 import { isNode, type Node, parseAllDocuments, visit } from 'yaml';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../paths.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 
 /** Stages and returns the archived host file at a repository path; null if there is none. */

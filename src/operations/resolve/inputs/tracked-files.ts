@@ -6,8 +6,8 @@ import { dirname, isBelow, resolvePath } from '../../../core/spec/repository-pat
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { Source } from '../../../ports/source.ts';
 import type { BlobReader } from '../../source/blob-reader.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import type { Finding } from '../invalid-stack.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../paths.ts';
 
 const MAX_LINKS = 16;
 const MAX_LFS_POINTER_BYTES = 1024;

@@ -7,7 +7,7 @@ import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
 import type { FileTarget } from '../../../core/swarm/objects.ts';
 import { findLocalData } from '../../overlay/local-data.ts';
-import { pathWithin } from '../paths.ts';
+import { pathWithin } from '../../stack-paths.ts';
 import type { Resolution } from '../resolution.ts';
 import type { FileSet } from './file-set.ts';
 import { type FileContent, findOverlayFile, readHostFile, readTrackedFile } from './read-content.ts';

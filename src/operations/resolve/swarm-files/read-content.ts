@@ -10,8 +10,8 @@ import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
 import { decryptOrBlock } from '../../sops/decrypt.ts';
 import { needsDecryption } from '../../sops/find-encrypted.ts';
 import { MAX_ENCRYPTED_BYTES } from '../../sops/plaintext.ts';
+import { pathWithin } from '../../stack-paths.ts';
 import { stageSealed } from '../inputs/sealed-inputs.ts';
-import { pathWithin } from '../paths.ts';
 import type { Resolution } from '../resolution.ts';
 
 export interface FileContent {

@@ -3,10 +3,10 @@ import { Fault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { OperationContext } from '../../context.ts';
+import { listReplacements, markReplaced } from '../../lifecycle/replaced-copies.ts';
 import { runLifecycleAction } from '../../lifecycle/start-stop.ts';
 import { isRestoredHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { listReplacements, markReplaced } from '../replaced-copies.ts';
 
 // biome-ignore lint/suspicious/noThenProperty: `then` is a key of the request format
 export const FOLLOW_GIT = { then: 'follow-git' } as const;

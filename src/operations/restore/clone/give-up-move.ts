@@ -1,7 +1,7 @@
 // Lets the operator end a move whose target node is gone for good, so that the source runs again.
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { OperationContext } from '../../context.ts';
-import { dropUnfinishedWork, markReplaced } from '../replaced-copies.ts';
+import { dropUnfinishedWork, markReplaced } from '../../lifecycle/replaced-copies.ts';
 
 /**
  * Applies only once the target's node is removed from the settings, because nothing can confirm that the target has

@@ -5,12 +5,12 @@ import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
-import { abandonMove, deleteQuiesceRecords } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
+import { abandonMove, deleteQuiesceRecords } from '../../guards/quiesce-records.ts';
+import { withLeases } from '../../guards/with-leases.ts';
+import { markReplaced, observeStack, stopForGood } from '../../lifecycle/replaced-copies.ts';
 import { createMovingHold } from '../../reconcile/request-holds.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
-import { withLeases } from '../../with-leases.ts';
-import { markReplaced, observeStack, stopForGood } from '../replaced-copies.ts';
 import { describeReplacement, followStack, reinstateHolds } from './follow-stack.ts';
 import {
   backUpSource,

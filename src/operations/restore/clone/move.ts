@@ -7,21 +7,16 @@ import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
-import {
-  deleteQuiesceRecords,
-  getActiveMove,
-  hasRestartedSinceMove,
-  quiesceStack,
-  unquiesceStack,
-} from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { deleteQuiesceRecords, getActiveMove } from '../../guards/quiesce-records.ts';
+import { withLeases } from '../../guards/with-leases.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { withHooks } from '../../hooks/run-phase.ts';
+import { hasRestartedSinceMove, quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { withLeases } from '../../with-leases.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { formatGitRemove } from './plan-clone.ts';

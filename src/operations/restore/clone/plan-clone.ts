@@ -1,5 +1,6 @@
 // Plans a clone or move and checks for conflicts with the source stack.
 
+import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
@@ -14,11 +15,10 @@ import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
 import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { findTakenVolume } from '../free-target.ts';
-import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { findSharedDataConflict } from '../plan/shared-data.ts';

@@ -3,7 +3,7 @@ import type { Fault } from '../../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../../core/status/backoff.ts';
 import { isDue, nextRunMs } from '../../../core/status/schedule.ts';
 import type { LastDrill } from '../../../state/records/drill.ts';
-import { getBackupSettings } from '../../backup/backup-settings.ts';
+import { getBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
 

@@ -18,13 +18,13 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import { clearVerification } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import { withLeases } from '../../guards/with-leases.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
 import { removeScratchVolumes } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import type { TransferListeners } from '../../transfer-meter.ts';
-import { withLeases } from '../../with-leases.ts';
 import { findNameConflict } from '../clone/plan-clone.ts';
 import { toFirstBootName } from '../first-boot.ts';
 import { planRestore } from '../plan/plan-restore.ts';

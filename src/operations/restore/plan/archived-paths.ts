@@ -16,7 +16,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { followTrackedLinks, type ResolvedStack } from '../../mounted-files/stack-mounts.ts';
 import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 
 /** Older manifests allow a `file` payload without a `file` field, which no version wrote or restored. */
 export const isPathPayload = ({ kind, file }: PayloadRecord): boolean =>

@@ -7,9 +7,9 @@ import type { DesiredService } from '../../../core/state/desired.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import { measureDiscards } from './discards.ts';
 
 export async function describeRestorePlan(

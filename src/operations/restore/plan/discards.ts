@@ -1,4 +1,5 @@
 // Lists and measures the live data that a restore replaces or a purge removes.
+import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import type { Generation } from '../../../core/render/variant.ts';
 import type { Discard, ReplacedData } from '../../../core/request/discard.ts';
@@ -8,22 +9,6 @@ import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isPathPayload, locateLivePath, toTreePath } from './archived-paths.ts';
-
-type ManifestVolume = Manifest['volumes'][number];
-
-export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
-  volume.driverOpts['type'] === 'tmpfs';
-
-export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
-  volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
-
-/** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
-export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
-  manifest.volumes.filter(
-    (volume) =>
-      volume.payload !== null ||
-      (manifest.boot.kind === 'double' && !volume.external && !isStoredOutsideDocker(volume)),
-  );
 
 function listReplacedData(
   deps: Dependencies,

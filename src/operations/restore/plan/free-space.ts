@@ -10,7 +10,7 @@ import type { OperationContext } from '../../context.ts';
 import { loadBackupSpec } from '../../hooks/backup-spec.ts';
 import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { InvalidStack } from '../../resolve/invalid-stack.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import { isPathPayload } from './archived-paths.ts';
 
 export interface PendingRestore {

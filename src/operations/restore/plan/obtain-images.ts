@@ -9,7 +9,7 @@ import { findPinnedImage } from '../../../core/images/pins.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
 import { formatImage, type ImagePin } from '../../../core/state/image-pin.ts';
 import type { OperationContext } from '../../context.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 
 const PULL_TIMEOUT_MS = 30 * 60_000;
 

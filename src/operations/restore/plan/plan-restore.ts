@@ -1,5 +1,6 @@
 // Plans a restore: verifies the archive, renders the stack under its target name and checks for conflicts.
 
+import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
@@ -13,18 +14,18 @@ import type { RestorePlan, RestoreRequest } from '../../../state/records/restore
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { markAffectedArchives } from '../../archive/verification-records.ts';
-import { listQuiescedStacks } from '../../backup/quiesce.ts';
 import { OperationContext } from '../../context.ts';
+import { listQuiescedStacks } from '../../guards/quiesce-records.ts';
 import { findQuiescedPortConflict } from '../../reconcile/port-and-name-conflicts.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
-import { assertRestoredPins, openRestoreContext } from '../../runtime/swarm/data/restore-context.ts';
-import { planRestorePlacement } from '../../runtime/swarm/data/restore-placement.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
+import { assertRestoredPins, openRestoreContext } from '../swarm/restore-context.ts';
+import { planRestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
-import { isStoredOutsideDocker, isTmpfsVolume, listReplacedByPlan } from './discards.ts';
+import { listReplacedByPlan } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';

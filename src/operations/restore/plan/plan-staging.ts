@@ -1,5 +1,6 @@
 // Plans where each payload is staged, and matches the payloads with what the restored revision mounts.
 
+import { isStoredOutsideDocker, listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type PrivateData, toAnonymousKey } from '../../../core/render/private-data.ts';
@@ -14,8 +15,8 @@ import {
 import type { RestoreOverrides, StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import {
   findFolderPayload,
   isPathPayload,
@@ -24,7 +25,6 @@ import {
   toTreePath,
   withInnerMounts,
 } from './archived-paths.ts';
-import { isStoredOutsideDocker, listVolumesToCreate } from './discards.ts';
 import { findAnonymousVolume, keepsVolumeName } from './private-data.ts';
 
 export interface Staging {

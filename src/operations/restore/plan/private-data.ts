@@ -1,12 +1,12 @@
 // Decides which archived data gets a place of its own instead of the one that the Compose file names.
 
+import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type AnonymousMount, type PrivateData, toAnonymousName } from '../../../core/render/private-data.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
-import { isStoredOutsideDocker } from './discards.ts';
 
 /** The host paths and external volumes of an archive. Only a restore under the stack's project name may write to them. */
 export function listSharedData({ payloads, volumes }: Manifest): Required<Pick<PrivateData, 'volumes' | 'paths'>> {

@@ -8,10 +8,10 @@ import type { ContainerState } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
-import { getStacksDir } from '../../resolve/paths.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { isSwarmStack } from '../../runtime/swarm/data/cluster-volumes.ts';
+import { getStacksDir } from '../../stack-paths.ts';
 
 const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
 

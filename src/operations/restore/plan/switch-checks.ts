@@ -1,5 +1,6 @@
 // Checks and describes the switch of a planned restore: who is stopped for it, and what free space a copy needs.
 
+import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -7,10 +8,9 @@ import { describeLocation, getLocationName } from '../../../ports/data-mover.ts'
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import { findForeignUser } from '../../runtime/swarm/data/restore-context.ts';
+import { findForeignUser } from '../swarm/restore-context.ts';
 import { findDataReach, findUnstoppableUser, isActive, listDataUsers } from '../switch/data-users.ts';
 import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts';
-import { isStoredOutsideDocker } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
 
 export type SwitchCheck =

@@ -23,8 +23,8 @@ import { readArchiveBlob } from '../../archive/read-archive.ts';
 import { openContent } from '../../archive/sealed-content.ts';
 import { computeBlobOid, createSyntheticFile } from '../../archive/synthetic-commit.ts';
 import type { OperationContext } from '../../context.ts';
-import { MAX_PROJECT_FILE_BYTES } from '../../resolve/paths.ts';
 import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { mergePortOverrides } from './overrides.ts';
 import { planPrivateData } from './private-data.ts';
 

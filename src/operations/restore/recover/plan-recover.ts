@@ -10,6 +10,7 @@ import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { RecoverPlan, RecoverStep } from '../../../state/records/recover.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { SyntheticFile } from '../../../state/records/synthetic-commit.ts';
+import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { ArchiveSource } from '../../archive/archive-source.ts';
 import { readArchive, readRequestedGroup, requireArchiveTools } from '../../archive/read-archive.ts';
 import { computeSyntheticId } from '../../archive/synthetic-commit.ts';
@@ -40,16 +41,6 @@ export const computeRecoverDigest = ({ archive, layers }: RecoverPlan): string =
       layers: layers.map((layer) => layer.map((step) => ({ ...step, restore: computeRestoreDigest(step.restore) }))),
     }),
   );
-
-/** Returns the steps in the order in which they run, each with all the targets that it needs. */
-export function listRecoverSteps({ layers, schedule }: RecoverPlan): readonly RecoverStep[] {
-  if (schedule === undefined) return layers.flat();
-  const steps = new Map(layers.flat().map((step) => [step.target, step]));
-  return schedule.flatMap(({ target, needs }) => {
-    const step = steps.get(target);
-    return step ? [{ ...step, needs }] : [];
-  });
-}
 
 /**
  * Changes no stack. Throws ARCHIVE_* for a damaged or untrusted archive, NOT_FOUND for a provider that is not present,

@@ -5,6 +5,7 @@ import type { Hold } from '../../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
+import { listRecoverSteps } from '../../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -12,7 +13,6 @@ import { findNodeOutage } from '../../runtime/node-outage.ts';
 import type { RestoreOptions } from '../restore.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
-import { listRecoverSteps } from './plan-recover.ts';
 import { beginReplacements, endReplacement } from './replace-source.ts';
 
 const toRestoreId = (id: string, target: string): string => `${id}-${target}`;

@@ -2,8 +2,8 @@
 import type { Hold } from '../../../core/state/applied.ts';
 import type { RecoverStep } from '../../../state/records/recover.ts';
 import type { OperationContext } from '../../context.ts';
+import { dropUnfinishedWork, markReplaced, stopReachableCopies } from '../../lifecycle/replaced-copies.ts';
 import { describeReplacement, followStack } from '../clone/follow-stack.ts';
-import { dropUnfinishedWork, markReplaced, stopReachableCopies } from '../replaced-copies.ts';
 
 /** Stores the replacements before any target starts, so that an old copy is stopped whenever its node returns. */
 export async function beginReplacements(

@@ -1,5 +1,6 @@
 // Puts the staged data under its declared names while no container uses it, or puts the previous data back.
 
+import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isWithin } from '../../../core/state/bind-mounts.ts';
 import { LABELS } from '../../../core/state/labels.ts';
@@ -10,11 +11,11 @@ import type { Written } from '../../../ports/files.ts';
 import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../state/records/data-switch.ts';
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
-import { findActiveUser, stopVolumeUsers } from '../../runtime/swarm/data/restore-context.ts';
+import { putSwitchLock } from '../../guards/switch-lock.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
-import { isStoredOutsideDocker } from '../plan/discards.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
+import { findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
 import { hasPlacingBegun, isMoveComplete, planMoves, planUndo, runMove } from './data-moves.ts';
 import {
   bringBackUsers,
@@ -28,7 +29,6 @@ import {
   toDataUser,
 } from './data-users.ts';
 import { listDeletedFiles, resetPins } from './restored-files.ts';
-import { putSwitchLock } from './switch-lock.ts';
 import { listSwitchTargets } from './switch-targets.ts';
 
 /** A container that keeps starting again is controlled by something else, such as systemd. */

@@ -10,8 +10,8 @@ import { formatStackId } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
-import { planQuiesce, restartContainers, stopContainers } from '../../backup/stop-and-restart.ts';
 import type { OperationContext } from '../../context.ts';
+import { planQuiesce, restartContainers, stopContainers } from '../../lifecycle/stop-and-restart.ts';
 
 /** Everything through which a container can reach the data. */
 export interface DataReach {

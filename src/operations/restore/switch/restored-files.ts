@@ -8,7 +8,7 @@ import type { Written } from '../../../ports/files.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { readPins } from '../../overlay/pins.ts';
-import { getTreeDir } from '../../resolve/paths.ts';
+import { getTreeDir } from '../../stack-paths.ts';
 import { findFolderPayload } from '../plan/archived-paths.ts';
 
 /**

@@ -1,5 +1,6 @@
 // Decides where each staged volume and folder goes: under its declared name, unless that would harm other data.
 
+import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
@@ -16,9 +17,8 @@ import type { RestorePlan, StagedVolume } from '../../../state/records/restore-p
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { getRetainedDir, getTreeDir } from '../../resolve/paths.ts';
+import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
-import { isStoredOutsideDocker, isTmpfsVolume } from '../plan/discards.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
 export interface SwitchPlan {

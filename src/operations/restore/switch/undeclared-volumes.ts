@@ -1,6 +1,7 @@
 // Places the restored volumes that the Compose file does not declare as its own: external and anonymous ones, and those
 // that a failed deploy added.
 
+import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
@@ -8,7 +9,6 @@ import type { NewVolume } from '../../../ports/payloads.ts';
 import type { RestorePlan, StagedVolume } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
-import { isStoredOutsideDocker } from '../plan/discards.ts';
 import { findAnonymousVolume, keepsVolumeName } from '../plan/private-data.ts';
 
 /**

@@ -10,12 +10,12 @@ import { listRequiredImages, type RequiredImages } from '../../../core/images/re
 import type { Applied } from '../../../core/state/applied.ts';
 import type { ImagePins } from '../../../core/state/image-pin.ts';
 import { assessHealth, type Health, type HealthProblem } from '../../../core/status/health.ts';
+import { recordDroppedLimits } from '../../../state/created-records.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { advanceTags } from '../../images/stack-images.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EngineObserver } from '../../nodes/engine-observer.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { withReplicaCounts } from '../../resolve/replica-counts.ts';
-import { recordDroppedLimits } from '../created-records.ts';
-import type { EngineObserver } from '../engine-observer.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { RunContext, ScaledService, StackRuntime } from '../stack-runtime.ts';
 import { converge } from './converge.ts';

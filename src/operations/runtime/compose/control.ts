@@ -6,10 +6,10 @@ import type { Applied } from '../../../core/state/applied.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
-import { withQuiesceRecord } from '../../backup/quiesce.ts';
 import type { OperationContext } from '../../context.ts';
-import { loadComposeHookInput, selectService } from '../../lifecycle/compose-hook-input.ts';
+import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
+import { loadComposeHookInput, selectService } from './compose-hook-input.ts';
 
 export async function changeComposeRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
   const { deps, observer } = ctx;

@@ -6,8 +6,8 @@ import type { Desired, DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
-import type { EngineObserver } from '../engine-observer.ts';
+import type { EngineObserver } from '../../nodes/engine-observer.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { RunContext } from '../stack-runtime.ts';
 
 export class ConvergeRun {

@@ -7,7 +7,7 @@ import { Fault } from '../../../core/fault.ts';
 import { renderApp } from '../../../core/render/app/render-app.ts';
 import type { Drain } from '../../../core/spec/load/compose/drain.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 const MAX_OUTPUT_LINES = 20;

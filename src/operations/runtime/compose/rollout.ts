@@ -3,7 +3,7 @@
 import { isBroken } from '../../../core/diff/overlap.ts';
 import { readUpdateConfig, type UpdateConfig } from '../../../core/diff/update-config.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { readDrain, retireContainers } from './retire.ts';

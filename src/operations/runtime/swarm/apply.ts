@@ -20,7 +20,7 @@ import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { isAttemptOf } from '../../images/stack-images.ts';
-import type { EvaluatedStack } from '../../reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import type { RunContext } from '../stack-runtime.ts';
 import { createFiles } from './files.ts';

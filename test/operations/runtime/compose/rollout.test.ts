@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { unquiesceStack } from '../../../../src/operations/backup/quiesce.ts';
+import { unquiesceStack } from '../../../../src/operations/lifecycle/quiesce.ts';
 import { runLifecycleAction } from '../../../../src/operations/lifecycle/start-stop.ts';
-import type { EvaluatedStack } from '../../../../src/operations/reconcile/evaluated-stack.ts';
+import type { EvaluatedStack } from '../../../../src/operations/resolve/evaluated-stack.ts';
 import { windlass } from '../../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../../sim/sim-environment.ts';
 

@@ -1,13 +1,13 @@
 // Keeps other stacks from starting containers on data that a restore is switching.
 
-import { Fault } from '../../../core/fault.ts';
-import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
-import type { Desired } from '../../../core/state/desired.ts';
-import { getNodeName } from '../../../core/state/stack-id.ts';
-import { isLeaseLost, listCurrentLeases } from '../../../state/lease-scope.ts';
-import type { SwitchLock } from '../../../state/records/data-switch.ts';
-import type { Dependencies } from '../../dependencies.ts';
-import { withLeases } from '../../with-leases.ts';
+import { Fault } from '../../core/fault.ts';
+import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import { isLeaseLost, listCurrentLeases } from '../../state/lease-scope.ts';
+import type { SwitchLock } from '../../state/records/data-switch.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { withLeases } from './with-leases.ts';
 
 const LEASE_WAIT_MS = 15 * 60_000;
 const LEASE_POLL_MS = 500;

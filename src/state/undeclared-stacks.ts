@@ -1,8 +1,8 @@
 // Lists the stacks that the state has and a fleet does not declare. Every reconcile asks, so this must not read all stacks.
-import type { LoadedFleet } from '../../core/spec/loaded.ts';
-import type { Applied } from '../../core/state/applied.ts';
-import type { Store } from '../../ports/store.ts';
-import type { Dependencies } from '../dependencies.ts';
+import type { LoadedFleet } from '../core/spec/loaded.ts';
+import type { Applied } from '../core/state/applied.ts';
+import type { Store } from '../ports/store.ts';
+import type { StoredState } from './inventory.ts';
 
 /** The undeclared stacks among the applied records up to `position`. Some may have been deleted since. */
 interface Scan {
@@ -28,10 +28,7 @@ export function listUndeclaredApplied(store: Store, fleet: LoadedFleet): readonl
 }
 
 /** Also lists the undeclared stacks whose first deploy started but has not succeeded. */
-export function listUndeclaredInventory(
-  { store, state }: Pick<Dependencies, 'store' | 'state'>,
-  fleet: LoadedFleet,
-): readonly Applied[] {
+export function listUndeclaredInventory({ store, state }: StoredState, fleet: LoadedFleet): readonly Applied[] {
   const { installing } = state.stack;
   const unfinished = installing.ids().filter((stack) => !isDeclared(fleet, stack) && store.applied(stack) === null);
   return [...listUndeclaredApplied(store, fleet), ...unfinished.flatMap((stack) => installing.get(stack) ?? [])];

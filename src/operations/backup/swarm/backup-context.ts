@@ -1,17 +1,17 @@
 // Gives the backup of a Swarm stack access to its volumes, on whichever nodes they are.
-import type { Manifest } from '../../../../core/archive/manifest.ts';
-import { Fault } from '../../../../core/fault.ts';
-import type { Desired } from '../../../../core/state/desired.ts';
-import { getHostname, listConstraints } from '../../../../core/swarm/constraints.ts';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { getHostname, listConstraints } from '../../../core/swarm/constraints.ts';
+import { classifyVolume, formatNodes, listVolumeMounts, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import type { PayloadSource, Payloads } from '../../../ports/payloads.ts';
+import type { OperationContext } from '../../context.ts';
 import {
-  classifyVolume,
-  formatNodes,
-  listVolumeMounts,
-  mountsVolume,
-} from '../../../../core/swarm/volume-placement.ts';
-import type { PayloadSource, Payloads } from '../../../../ports/payloads.ts';
-import type { OperationContext } from '../../../context.ts';
-import { inspectCopies, type LocatedVolumes, locateVolumes, type VolumeLocation } from '../locate-volumes.ts';
+  inspectCopies,
+  type LocatedVolumes,
+  locateVolumes,
+  type VolumeLocation,
+} from '../../runtime/swarm/locate-volumes.ts';
 import { createHostPathFault, routePayloads } from './routed-payloads.ts';
 
 export interface SwarmBackup {

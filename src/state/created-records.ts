@@ -1,10 +1,10 @@
 // Stores the config hash and limits that containers really got.
-import type { Change } from '../../core/diff/change.ts';
-import { getServiceDigest } from '../../core/render/desired-digest.ts';
-import { mergeCreatedRecords } from '../../core/state/created.ts';
-import type { CreatedContainer, Desired, Resources } from '../../core/state/desired.ts';
-import type { ObservedContainer } from '../../core/state/observed.ts';
-import type { State } from '../../state/state.ts';
+import type { Change } from '../core/diff/change.ts';
+import { getServiceDigest } from '../core/render/desired-digest.ts';
+import { mergeCreatedRecords } from '../core/state/created.ts';
+import type { CreatedContainer, Desired, Resources } from '../core/state/desired.ts';
+import type { ObservedContainer } from '../core/state/observed.ts';
+import type { State } from './state.ts';
 
 /** `containers` are all containers of the project after an `up` with the model of `desired`. */
 export function recordCreated(state: State, desired: Desired, containers: readonly CreatedContainer[]): void {

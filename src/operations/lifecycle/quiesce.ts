@@ -5,26 +5,11 @@ import { listProjectContainers } from '../../core/diff/containers.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import { publishEvent } from '../../state/event-bus.ts';
-import { isLocked } from '../../state/leases.ts';
-import type { MoveMarker, QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
+import { getActiveMove, getMoveMarker, getQuiesceCause, listQuiescedContainers } from '../guards/quiesce-records.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { planServiceQuiesce, quiesceServices, restartServices } from '../runtime/swarm/data/quiesce-services.ts';
 import { planQuiesce, type RestartOptions, restartContainers, stopContainers } from './stop-and-restart.ts';
-
-/** Lists the quiesced stacks, such as those left by a crashed process. Stacks stopped for a move are excluded. */
-export const listQuiescedStacks = ({ deps: { state } }: OperationContext): readonly string[] =>
-  [...state.stack.quiesced.entries().keys()].filter((stack) => state.stack.moveMarkers.get(stack) === null);
-
-/** Also reads the older format, which stored only the move's ID. */
-function getMoveMarker({ deps: { state } }: OperationContext, stack: string): MoveMarker | null {
-  const stored = state.stack.moveMarkers.get(stack);
-  return typeof stored === 'string' ? { move: stored, starts: {} } : stored;
-}
-
-/** Returns the ID of the move that stopped the stack, or null. */
-export const getActiveMove = (ctx: OperationContext, stack: string): string | null =>
-  getMoveMarker(ctx, stack)?.move ?? null;
 
 /**
  * Returns true if any of the services started after the move stopped it, even if it has exited since. Depending on the
@@ -45,10 +30,6 @@ export async function hasRestartedSinceMove(
     return previous !== undefined && previous !== '' && (detail?.startedAt ?? previous) !== previous;
   });
 }
-
-/** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */
-export const abandonMove = ({ deps: { state } }: OperationContext, stack: string): void =>
-  state.stack.moveMarkers.delete(stack);
 
 /** With `move`, the containers stay quiesced until that move ends. */
 export async function quiesceStack(
@@ -80,29 +61,6 @@ export async function quiesceStack(
     state.stack.moveMarkers.put(stack, { move, starts });
   }
   await stopContainers(ctx, stack, quiesced, { signal, note });
-}
-
-const listQuiescedContainers = ({ deps: { state } }: OperationContext, stack: string): readonly QuiescedContainer[] =>
-  state.stack.quiesced.get(stack) ?? [];
-
-/** Returns the operation that quiesced the stack, for use in messages. */
-export const getQuiesceCause = (ctx: OperationContext, stack: string): 'backup' | 'restart' =>
-  listQuiescedContainers(ctx, stack).every(({ by }) => by === 'restart') ? 'restart' : 'backup';
-
-/** Records the containers as quiesced while `restart` runs, so that recovery starts them if it is interrupted. */
-export async function withQuiesceRecord(
-  ctx: OperationContext,
-  stack: string,
-  ids: readonly string[],
-  restart: () => Promise<void>,
-): Promise<void> {
-  const { state } = ctx.deps;
-  const previous = listQuiescedContainers(ctx, stack);
-  const quiesced = ids.map((id): QuiescedContainer => ({ id, how: 'stop', by: 'restart' }));
-  state.stack.quiesced.put(stack, [...previous, ...quiesced]);
-  await restart();
-  if (previous.length > 0) state.stack.quiesced.put(stack, previous);
-  else state.stack.quiesced.delete(stack);
 }
 
 /**
@@ -141,16 +99,4 @@ export async function restartQuiesced(
     publishEvent(deps, { stack, level: 'warning', reason: 'Unhealthy', message, revision: '' });
   }
   return fault;
-}
-
-/** Whether a running backup has stopped or paused containers of the stack, or still waits for them to recover. */
-export const isQuiescedByBackup = (ctx: OperationContext, stack: string): boolean =>
-  listQuiescedContainers(ctx, stack).some(({ by }) => by === undefined) &&
-  getActiveMove(ctx, stack) === null &&
-  isLocked(ctx.deps, stack);
-
-/** Deletes the quiesce records without restarting anything, because another stack has replaced this one. */
-export function deleteQuiesceRecords({ deps: { state } }: OperationContext, stack: string): void {
-  state.stack.quiesced.delete(stack);
-  state.stack.moveMarkers.delete(stack);
 }

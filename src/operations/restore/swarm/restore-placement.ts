@@ -1,27 +1,27 @@
 // Chooses the node for each volume that a restore writes, and keeps the restored services on it.
 
-import type { Manifest } from '../../../../core/archive/manifest.ts';
-import { Fault } from '../../../../core/fault.ts';
-import type { Desired } from '../../../../core/state/desired.ts';
-import { getNodeName, getProjectName } from '../../../../core/state/stack-id.ts';
+import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import {
   findPinnedNode,
   getHostname,
   listConstraints,
   listEligibleNodes,
   toNodeConstraint,
-} from '../../../../core/swarm/constraints.ts';
-import type { SwarmNode } from '../../../../core/swarm/objects.ts';
-import { listStackServices } from '../../../../core/swarm/stack-objects.ts';
-import { formatNodes, isSchedulable, mountsVolume } from '../../../../core/swarm/volume-placement.ts';
-import type { VolumeNode } from '../../../../state/records/restore-plan.ts';
-import type { OperationContext } from '../../../context.ts';
-import { InvalidStack } from '../../../resolve/invalid-stack.ts';
-import { listVolumesToCreate } from '../../../restore/plan/discards.ts';
-import { readCurrentFleet } from '../../../source/current-fleet.ts';
-import { createMissingNodeFault } from '../cluster-nodes.ts';
-import { type LocatedVolumes, locateVolumes } from '../locate-volumes.ts';
-import { createHostPathFault } from './routed-payloads.ts';
+} from '../../../core/swarm/constraints.ts';
+import type { SwarmNode } from '../../../core/swarm/objects.ts';
+import { listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { formatNodes, isSchedulable, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import type { VolumeNode } from '../../../state/records/restore-plan.ts';
+import { createHostPathFault } from '../../backup/swarm/routed-payloads.ts';
+import type { OperationContext } from '../../context.ts';
+import { InvalidStack } from '../../resolve/invalid-stack.ts';
+import { createMissingNodeFault } from '../../runtime/swarm/cluster-nodes.ts';
+import { type LocatedVolumes, locateVolumes } from '../../runtime/swarm/locate-volumes.ts';
+import { readCurrentFleet } from '../../source/current-fleet.ts';
 
 type ArchivedService = NonNullable<Manifest['swarm']>['services'][number];
 

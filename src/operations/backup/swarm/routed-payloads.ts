@@ -1,11 +1,11 @@
 // Sends each call about a volume to the node that holds it, so that backups and restores need not know about the cluster.
-import { Fault } from '../../../../core/fault.ts';
-import { NAMESPACE_LABEL } from '../../../../core/swarm/objects.ts';
-import type { DataLocation } from '../../../../ports/data-mover.ts';
-import type { NewVolume, Payloads } from '../../../../ports/payloads.ts';
-import { requireArchiveTools } from '../../../archive/read-archive.ts';
-import type { OperationContext } from '../../../context.ts';
-import { removeNodeVolume } from './cluster-volumes.ts';
+import { Fault } from '../../../core/fault.ts';
+import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
+import type { DataLocation } from '../../../ports/data-mover.ts';
+import type { NewVolume, Payloads } from '../../../ports/payloads.ts';
+import { requireArchiveTools } from '../../archive/read-archive.ts';
+import type { OperationContext } from '../../context.ts';
+import { removeNodeVolume } from '../../runtime/swarm/data/cluster-volumes.ts';
 
 /** Throws if the volume has no known node. No call falls back to the manager, whose volume of that name is another one. */
 export type FindHolder = (volume: string) => OperationContext;

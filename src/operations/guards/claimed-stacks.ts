@@ -1,11 +1,7 @@
 // Finds the stacks that a claimed request is working on. A deploy or prune would invalidate the request's stored plan.
-import type { RequestOperation } from '../../state/records/request-intent.ts';
-import type { Dependencies } from '../dependencies.ts';
-import { listOperationStacks, listRestoreTargets } from './request-operation.ts';
 
-/** A clone, or a restore under another name, leaves its source as it is. */
-export const listChangedStacks = (work: RequestOperation): readonly string[] =>
-  work.operation === 'clone' || work.operation === 'restore' ? listRestoreTargets(work) : listOperationStacks(work);
+import { listChangedStacks } from '../../state/request-subjects.ts';
+import type { Dependencies } from '../dependencies.ts';
 
 /** Returns the request's ID. This also covers the times between its steps and after a crash, when it holds no lease. */
 export function findClaimingRequest({ state, trust }: Dependencies, stack: string): string | null {

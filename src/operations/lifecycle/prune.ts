@@ -6,15 +6,15 @@ import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord, StackEvent } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { isInInventory, listInventory } from '../../state/inventory.ts';
+import { listUndeclaredInventory } from '../../state/undeclared-stacks.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { isInInventory, listInventory } from '../lifecycle/inventory.ts';
-import { findNodeGuard, type PrunePlan, planPrune } from '../lifecycle/prune-plan.ts';
-import { listUndeclaredInventory } from '../lifecycle/undeclared-stacks.ts';
-import { uninstall } from '../lifecycle/uninstall.ts';
-import type { Handover } from './handover.ts';
-import { findNodeHandovers } from './node-handover.ts';
-import type { OutgoingStacks } from './port-and-name-conflicts.ts';
+import type { Handover } from '../reconcile/handover.ts';
+import { findNodeHandovers } from '../reconcile/node-handover.ts';
+import type { OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
+import { findNodeGuard, type PrunePlan, planPrune } from './prune-plan.ts';
+import { uninstall } from './uninstall.ts';
 
 export interface PruneOptions {
   readonly trigger: string;

@@ -1,9 +1,9 @@
 // Where a stack's files live in the state directory.
 
 import { join } from 'node:path';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Desired } from '../../core/state/desired.ts';
-import type { FileToWrite } from '../../ports/files.ts';
+import type { LoadedStack } from '../core/spec/loaded.ts';
+import type { Desired } from '../core/state/desired.ts';
+import type { FileToWrite } from '../ports/files.ts';
 
 /** The largest file that is written into a project folder. */
 export const MAX_PROJECT_FILE_BYTES = 50 * 1024 * 1024;

@@ -9,8 +9,8 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
-import type { Resolved } from '../resolve/resolved.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { Resolved } from './resolved.ts';
 
 export interface EvaluatedStack {
   readonly kind: 'evaluated';

@@ -1,12 +1,12 @@
 // Runs an operation under the leases of its stacks, and aborts it when one is lost.
 
-import { asFault } from '../core/fault.ts';
-import { publishEvent } from '../state/event-bus.ts';
-import { bindToCurrentLeases, listCurrentLeases, runUnderLeases, runUnfenced } from '../state/lease-scope.ts';
-import { acquireLeases, type LeaseSharing } from '../state/leases.ts';
-import { combineLeases, type StackLease } from '../state/stack-lease.ts';
-import type { Dependencies } from './dependencies.ts';
-import { closeRunsUnderLease } from './lifecycle/interrupted-runs.ts';
+import { asFault } from '../../core/fault.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { bindToCurrentLeases, listCurrentLeases, runUnderLeases, runUnfenced } from '../../state/lease-scope.ts';
+import { acquireLeases, type LeaseSharing } from '../../state/leases.ts';
+import { combineLeases, type StackLease } from '../../state/stack-lease.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { closeRunsUnderLease } from './interrupted-runs.ts';
 
 /**
  * Throws LOCK_HELD if a stack is locked. When a lease is lost, the signal of `work` aborts, the fenced ports refuse its

@@ -1,12 +1,12 @@
 // Loads what Compose needs to stop and start the deployed services that have lifecycle hooks.
-import { hasComposeHooks } from '../../core/diff/compose-hooks.ts';
-import { asFault } from '../../core/fault.ts';
-import type { Applied } from '../../core/state/applied.ts';
-import type { ObservedContainer } from '../../core/state/observed.ts';
-import type { UpInput } from '../../ports/container-engine.ts';
-import type { OperationContext } from '../context.ts';
-import { loadPinnedModel } from '../images/pin-model.ts';
-import { withReplicaCounts } from '../resolve/replica-counts.ts';
+import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
+import { asFault } from '../../../core/fault.ts';
+import type { Applied } from '../../../core/state/applied.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import type { UpInput } from '../../../ports/container-engine.ts';
+import type { OperationContext } from '../../context.ts';
+import { loadPinnedModel } from '../../images/pin-model.ts';
+import { withReplicaCounts } from '../../resolve/replica-counts.ts';
 
 export interface ComposeHookInput {
   /** The services with `pre_start`, `post_start` or `pre_stop` hooks, which only Compose can run. */

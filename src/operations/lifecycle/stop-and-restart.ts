@@ -12,8 +12,8 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { type ComposeHookInput, loadComposeHookInput, selectService } from '../lifecycle/compose-hook-input.ts';
-import { withLeases } from '../with-leases.ts';
+import { withLeases } from '../guards/with-leases.ts';
+import { type ComposeHookInput, loadComposeHookInput, selectService } from '../runtime/compose/compose-hook-input.ts';
 import { isOneShot, RestartWatch } from './restart-watch.ts';
 
 export interface StopOptions {

@@ -1,31 +1,33 @@
 // The inventory of stacks that may have resources on the engine.
 
-import type { LoadedFleet } from '../../core/spec/loaded.ts';
-import type { Applied } from '../../core/state/applied.ts';
-import { getNodeName } from '../../core/state/stack-id.ts';
-import type { State } from '../../state/state.ts';
-import type { Dependencies } from '../dependencies.ts';
+import type { LoadedFleet } from '../core/spec/loaded.ts';
+import type { Applied } from '../core/state/applied.ts';
+import { getNodeName } from '../core/state/stack-id.ts';
+import type { Store } from '../ports/store.ts';
+import type { State } from './state.ts';
+
+export interface StoredState {
+  readonly store: Store;
+  readonly state: State;
+}
 
 /** Records the start of a first deploy, so that the stack can be pruned even if that deploy never succeeds. */
 export const markInstalling = (state: State, applied: Applied): void =>
   state.stack.installing.put(applied.stack, { ...applied, hooks: '' });
 
 /** Lists the deployed stacks, and those whose first deploy started but has not succeeded. */
-export function listInventory({ store, state }: Pick<Dependencies, 'store' | 'state'>): readonly Applied[] {
+export function listInventory({ store, state }: StoredState): readonly Applied[] {
   const applied = store.allApplied();
   const deployed = new Set(applied.map(({ stack }) => stack));
   const installing = state.stack.installing.list();
   return [...applied, ...installing.filter(({ stack }) => !deployed.has(stack))];
 }
 
-export const findInInventory = (
-  { store, state }: Pick<Dependencies, 'store' | 'state'>,
-  stack: string,
-): Applied | null => store.applied(stack) ?? state.stack.installing.get(stack);
+export const findInInventory = ({ store, state }: StoredState, stack: string): Applied | null =>
+  store.applied(stack) ?? state.stack.installing.get(stack);
 
 /** Whether the stack may have resources on the engine: it was deployed, or its first deploy has started. */
-export const isInInventory = (deps: Pick<Dependencies, 'store' | 'state'>, stack: string): boolean =>
-  findInInventory(deps, stack) !== null;
+export const isInInventory = (deps: StoredState, stack: string): boolean => findInInventory(deps, stack) !== null;
 
 export const filterByNode = (records: readonly Applied[], node: string): readonly Applied[] =>
   records.filter(({ stack }) => getNodeName(stack) === node);
@@ -36,8 +38,3 @@ export const filterByNode = (records: readonly Applied[], node: string): readonl
  */
 export const listUndeclared = (fleet: LoadedFleet, applied: readonly Applied[]): readonly Applied[] =>
   applied.filter((record) => !fleet.stacks.has(record.stack) && !fleet.broken.has(record.stack));
-
-export const findInventoryRecord = (
-  { store, state }: Pick<Dependencies, 'store' | 'state'>,
-  stack: string,
-): Applied | null => store.applied(stack) ?? state.stack.installing.get(stack);

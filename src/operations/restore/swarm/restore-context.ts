@@ -1,20 +1,25 @@
 // Connects the restore of a Swarm stack with the nodes in its plan, and keeps every task off the data during the switch.
 
-import { Fault } from '../../../../core/fault.ts';
-import type { Desired } from '../../../../core/state/desired.ts';
-import type { RuntimeKind } from '../../../../core/state/placement.ts';
-import { getProjectName } from '../../../../core/state/stack-id.ts';
-import { findPinnedNode } from '../../../../core/swarm/constraints.ts';
-import type { ObservedSwarm, ServiceSpec } from '../../../../core/swarm/objects.ts';
-import { listStackServices } from '../../../../core/swarm/stack-objects.ts';
-import { toStoppedSpec } from '../../../../core/swarm/stopped.ts';
-import { listDeclaredConstraints, mountsVolume } from '../../../../core/swarm/volume-placement.ts';
-import type { RestorePlan, VolumeNode } from '../../../../state/records/restore-plan.ts';
-import type { OperationContext } from '../../../context.ts';
-import { hasEnded, isHelperContainer, listVolumeUsers, SERVICE_ID_LABEL } from './cluster-volumes.ts';
-import { keepServicesOnNode } from './keep-on-node.ts';
-import { routePayloads } from './routed-payloads.ts';
-import { stopServices } from './stop-services.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { Desired } from '../../../core/state/desired.ts';
+import type { RuntimeKind } from '../../../core/state/placement.ts';
+import { getProjectName } from '../../../core/state/stack-id.ts';
+import { findPinnedNode } from '../../../core/swarm/constraints.ts';
+import type { ObservedSwarm, ServiceSpec } from '../../../core/swarm/objects.ts';
+import { listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { toStoppedSpec } from '../../../core/swarm/stopped.ts';
+import { listDeclaredConstraints, mountsVolume } from '../../../core/swarm/volume-placement.ts';
+import type { RestorePlan, VolumeNode } from '../../../state/records/restore-plan.ts';
+import { routePayloads } from '../../backup/swarm/routed-payloads.ts';
+import type { OperationContext } from '../../context.ts';
+import {
+  hasEnded,
+  isHelperContainer,
+  listVolumeUsers,
+  SERVICE_ID_LABEL,
+} from '../../runtime/swarm/data/cluster-volumes.ts';
+import { keepServicesOnNode } from '../../runtime/swarm/data/keep-on-node.ts';
+import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
 
 type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
 

@@ -1,0 +1,18 @@
+// Classifies the volumes of an archive by where their data lies and whether a restore creates them.
+import type { Manifest } from './manifest.ts';
+
+type ManifestVolume = Manifest['volumes'][number];
+
+export const isTmpfsVolume = (volume: Pick<ManifestVolume, 'driverOpts'>): boolean =>
+  volume.driverOpts['type'] === 'tmpfs';
+
+export const isStoredOutsideDocker = (volume: Pick<ManifestVolume, 'driver' | 'driverOpts'>): boolean =>
+  volume.driver !== 'local' || volume.driverOpts['device'] !== undefined;
+
+/** A restore creates the archived volumes and those that a first boot rebuilds, which must never be the live ones. */
+export const listVolumesToCreate = (manifest: Manifest): readonly ManifestVolume[] =>
+  manifest.volumes.filter(
+    (volume) =>
+      volume.payload !== null ||
+      (manifest.boot.kind === 'double' && !volume.external && !isStoredOutsideDocker(volume)),
+  );
