@@ -47,29 +47,14 @@ export async function runCli(options: CliOptions): Promise<number> {
   const { io } = options;
   let opened: Promise<OpenedApp> | null = null;
   try {
-    const route = routeCommand(options.argv);
-    if (route.kind === 'help') {
-      if (route.code === EXIT.done) io.print(route.text);
-      else io.log(route.text);
-      return route.code;
+    const parsed = parseCommandLine(options.argv, options.env ?? {});
+    if (parsed.kind === 'help') {
+      if (parsed.code === EXIT.done) io.print(parsed.text);
+      else io.log(parsed.text);
+      return parsed.code;
     }
-    const { command } = route;
+    const { command, flags, args, server } = parsed;
     options.onCommand?.(command);
-    const { flags, args } = parse(command, route.rest);
-    if (flags['help']) {
-      io.print(formatCommandHelp(command));
-      return EXIT.done;
-    }
-    const output = flags['output'];
-    const outputs = command.outputs ?? ['json'];
-    if (typeof output === 'string' && !outputs.includes(output))
-      throw new UsageError(
-        outputs.length === 0
-          ? `windlass ${command.path.join(' ')} does not support -o`
-          : `-o takes ${outputs.join(' or ')}, not ${output}`,
-      );
-    checkArity(command, args);
-    const server = selectServer(command, flags, options.env ?? {});
     const open: CommandContext['open'] = (needs = 'source', overrides = {}) => {
       if (server !== null) throw new Error(`${command.path.join(' ')} opened the local state despite --server`);
       opened ??= options.open({ ...flags, ...overrides }, needs);
@@ -81,7 +66,7 @@ export async function runCli(options: CliOptions): Promise<number> {
     const code = await command.run({
       io,
       ...(await resolveStackArguments(command, { flags, args }, options, remote)),
-      json: output === 'json',
+      json: flags['output'] === 'json',
       commands: COMMANDS,
       open,
       openApp: async (needs) => (await open(needs)).app,
@@ -117,9 +102,28 @@ async function connect(options: CliOptions, address: string, flags: Flags, stop:
   return options.connect({ address, ...(await readCredentials(flags, env)), warn: (line) => io.log(line), stop });
 }
 
-type Route =
-  | { readonly kind: 'help'; readonly text: string; readonly code: number }
-  | { readonly kind: 'run'; readonly command: Command; readonly rest: readonly string[] };
+type HelpPage = { readonly kind: 'help'; readonly text: string; readonly code: number };
+type Route = HelpPage | { readonly kind: 'run'; readonly command: Command; readonly rest: readonly string[] };
+type Invocation = Pick<CommandContext, 'flags' | 'args'> & { kind: 'run'; command: Command; server: string | null };
+
+/** Checks a command line against the command's declaration, and runs nothing. Throws UsageError. */
+export function parseCommandLine(argv: readonly string[], env: Environment): HelpPage | Invocation {
+  const route = routeCommand(argv);
+  if (route.kind === 'help') return route;
+  const { command } = route;
+  const { flags, args } = parse(command, route.rest);
+  if (flags['help']) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
+  const output = flags['output'];
+  const outputs = command.outputs ?? ['json'];
+  if (typeof output === 'string' && !outputs.includes(output))
+    throw new UsageError(
+      outputs.length === 0
+        ? `windlass ${command.path.join(' ')} does not support -o`
+        : `-o takes ${outputs.join(' or ')}, not ${output}`,
+    );
+  checkArity(command, args);
+  return { kind: 'run', command, flags, args, server: selectServer(command, flags, env) };
+}
 
 /** Finds the command or help page that `argv` selects. Global flags may precede the command name. */
 function routeCommand(argv: readonly string[]): Route {
