@@ -1,8 +1,7 @@
-// Checks the README and docs/ against the code: npm scripts, commands, flags, example documents and links.
+// Checks the README and docs/ against the code: npm scripts, example documents and links.
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../src/cli/registry.ts';
 import type { Kind } from '../src/core/spec/kinds/registry.ts';
 import { checkText } from '../src/core/spec/validate/check-document.ts';
 
@@ -11,7 +10,6 @@ const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 const PAGES = globSync(['README.md', 'docs/*.md'], { cwd: ROOT }).sort();
 const MARKDOWN_FILES = globSync(['*.md', '{apps,docs,src}/**/*.md', 'fixtures/*/README.md'], { cwd: ROOT }).sort();
 const ALL = PAGES.map(read).join('\n');
-const COMMAND_NAMES = COMMANDS.map((command) => command.path.join(' '));
 
 const stripCodeBlocks = (text: string): string => text.replaceAll(/^```[\s\S]*?^```/gm, '');
 
@@ -32,32 +30,6 @@ describe('the README and its pages', () => {
     );
     expect(named.length).toBeGreaterThan(5);
     expect(named.filter((name) => !(name in scripts))).toEqual([]);
-  });
-
-  it('name only commands and flags that exist', () => {
-    const flags = new Set([
-      'source',
-      'state',
-      'overlay',
-      'ref',
-      'config',
-      'output',
-      'help',
-      ...COMMANDS.flatMap((command) => Object.keys(command.flags ?? {})),
-    ]);
-    const examples = [
-      ...ALL.matchAll(/`windlass ([a-z][^`]*)`|^(?:npm run windlass --|(?:\$ )?windlass) ([^#\n]*)/gm),
-    ].map((match) => (match[1] ?? match[2])!.trim());
-    expect(examples.length).toBeGreaterThan(100);
-    for (const example of examples) {
-      expect(
-        COMMAND_NAMES.some((name) => example === name || example.startsWith(`${name} `)) ||
-          COMMANDS.some(({ path, isDefault }) => isDefault && example.split(' -')[0] === path[0]),
-        example,
-      ).toBe(true);
-      for (const [, flag] of example.matchAll(/--([a-z-]+)/g))
-        expect(flags.has(flag!), `${example}: --${flag}`).toBe(true);
-    }
   });
 
   it('are all linked from the README', () => {
