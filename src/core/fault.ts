@@ -114,7 +114,7 @@ export const FAULTS = {
   },
   NODE_CHANGED: {
     retry: 'manual',
-    help: 'revert the change, or bring the data along with `windlass request move STACK --node NODE`. `windlass apply STACK --without-data` starts empty and keeps the old data',
+    help: 'revert the change, or bring the data along with `windlass request move STACK --node NODE --reason TEXT`. `windlass apply STACK --without-data` starts empty and keeps the old data',
   },
   STACK_RENAMED: {
     retry: 'manual',

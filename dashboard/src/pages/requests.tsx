@@ -67,8 +67,8 @@ function NoRequests({ name, hasAnchor }: { readonly name: string | undefined; re
           </>
         ) : (
           <>
-            Run <code>windlass trust init</code> in a clone, and add the <code>trust</code> block that it prints to the
-            controller's <code>windlass.yaml</code>. Until then, no request runs.
+            Run <code>windlass trust init --admin NAME=KEY-FILE</code> in a clone, and add the <code>trust</code> block
+            that it prints to the controller's <code>windlass.yaml</code>. Until then, no request runs.
           </>
         )}
       </EmptyState>

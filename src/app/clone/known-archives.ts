@@ -90,7 +90,7 @@ export function findArchive(
   const member = archive.kind === 'group' && archive.members.find(({ stack }) => stack === need.stacks[0]);
   throw new UsageError(
     member && !need.acceptsGroup
-      ? `${shortenId(archive.id)} is a group archive\n  help     use its member ${shortenId(member.archive)}, or windlass request recover`
+      ? `${shortenId(archive.id)} is a group archive\n  help     use its member ${shortenId(member.archive)}, or restore the group with \`windlass request recover\``
       : `archive ${shortenId(archive.id)} holds ${listArchiveStacks(archive).join(', ')}, not ${need.stacks.join(', ')}\n  help     name the archived stack; --target or --rename gives it another name`,
   );
 }

@@ -42,7 +42,7 @@ export async function fetchFleet(local: CloneService, remote: CloneRemote): Prom
   if (name === null || tip === undefined || (await readTrackedBranch(local.clone, tip)) !== name)
     throw new Fault(
       'CLONE_REFUSED',
-      `${remote.name}/${name ?? 'main'} has no ${ANCHOR_PATH} for that branch; run windlass trust init, and push or merge its commit first`,
+      `${remote.name}/${name ?? 'main'} has no ${ANCHOR_PATH} for that branch; run \`windlass trust init --admin NAME=KEY-FILE\`, and push or merge its commit first`,
     );
   const service = await local.at(tip);
   return { remote, refs, branch: name, service, authority: await service.readAuthority() };

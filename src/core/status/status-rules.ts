@@ -153,7 +153,7 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault, gaveUpAfter }) =>
       stall(
         getReason(fault),
-        `gave up after attempt ${gaveUpAfter}; push a fix or run \`windlass reconcile\`: ${fault.message}`,
+        `gave up after attempt ${gaveUpAfter}; push a fix or run \`windlass reconcile STACK\`: ${fault.message}`,
         'interval',
       ),
   }),

@@ -42,7 +42,7 @@ export async function runLifecycleAction(
         if (action === 'stop')
           deps.store.putHold(stack, {
             kind: 'stopped',
-            reason: 'requested with `windlass stop`',
+            reason: 'requested with `windlass stack stop`',
             sinceMs: deps.clock.nowMs(),
             untilMs: 0,
             service: '',

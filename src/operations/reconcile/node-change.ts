@@ -47,7 +47,7 @@ export async function checkNodeChange(
       { data: { stack: name, from, cure: `${cure}; ${start}` } },
     );
   const move = (from: string): string =>
-    `run \`windlass request move ${from} --node ${getNodeName(name)}${formatNewName(from, name)}\``;
+    `run \`windlass request move ${from} --node ${getNodeName(name)}${formatNewName(from, name)} --reason TEXT\``;
   for (const former of listFormerCopies(deps, snapshot.fleet, resolved.desired)) {
     const data = await listNodeData(locate, former).catch((fault: Fault) => fault);
     if (data instanceof Fault)

@@ -62,7 +62,7 @@ async function checkFormerScope(
   }
   // This check comes before the one for data, so it must name the move as well.
   const help = isInInventory(resolution.deps, former)
-    ? `to move the stack with its data and secrets, run \`windlass request move ${formatStackAddress(former)} --node ${getNodeName(id)}\`; to copy only the secrets`
+    ? `to move the stack with its data and secrets, run \`windlass request move ${formatStackAddress(former)} --node ${getNodeName(id)} --reason TEXT\`; to copy only the secrets`
     : 'if the stack has moved';
   if (missing.size > 0)
     throw new Fault(

@@ -79,8 +79,8 @@ export const doctorChecks = {
       throw new CheckFailure(
         `reachable, but ${problems.join('; ')}`,
         unreadable.length > 0
-          ? `run \`windlass backups list${storeFlag}\` for the cause; pruning is blocked until these archives are repaired or deleted with \`windlass backups remove${storeFlag}\``
-          : `repair the disk and run \`windlass backups verify${storeFlag}\` on each archive, or delete them with \`windlass backups remove${storeFlag}\``,
+          ? `run \`windlass backups list${storeFlag}\` for the cause; pruning is blocked until these archives are repaired or deleted with \`windlass backups remove ID${storeFlag}\``
+          : `repair the disk and run \`windlass backups verify ID${storeFlag}\` on each archive, or delete them with \`windlass backups remove ID${storeFlag}\``,
       );
     return free === null ? 'reachable' : `reachable, ${Math.round(free / 2 ** 30)} GiB free`;
   },
