@@ -1,6 +1,6 @@
 // Checks docs/reference/hooks.md against the code: its phases, actions, fields and limits, and that its example runs.
 import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { MAX_OUTPUT_LENGTH, MAX_OUTPUTS } from '../../src/core/hook/signal.ts';
 import { ACTIONS, OPERATIONS, PHASES } from '../../src/core/spec/kinds/hooks.ts';
@@ -9,7 +9,8 @@ import { checkText } from '../../src/core/spec/validate/check-document.ts';
 import { ActionLog } from '../../src/hooks/log.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
-const HOOKS = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/reference/hooks.md'), 'utf8');
+const readPage = (name: string) => readFileSync(join(import.meta.dirname, '../../docs/reference', name), 'utf8');
+const HOOKS = readPage('hooks.md');
 const prose = HOOKS.replaceAll(/```[\s\S]*?```/g, '');
 const terms = new Set([...prose.matchAll(/`([^`]+)`/g)].flatMap((match) => match[1]!.split(/[:\s]/)));
 const examples = [...HOOKS.matchAll(/```yaml\n([\s\S]*?)```/g)].map((match) => match[1]!);
@@ -34,10 +35,12 @@ describe('the hooks documentation', () => {
     expect(keys.filter((key) => !terms.has(key))).toEqual([]);
   });
 
-  it('names every field of a job', () => {
+  it('links to a table of every field of a job', () => {
+    expect(HOOKS).toContain('](settings.md#job)');
+    const table = /^## Job\n([\s\S]*?)^## /m.exec(readPage('settings.md'))?.[1] ?? '';
     const { properties } = getJsonSchema('Job') as { readonly properties: Readonly<Record<string, unknown>> };
     const fields = Object.keys(properties).filter((key) => key !== 'apiVersion' && key !== 'kind');
-    expect(fields.filter((key) => !terms.has(key))).toEqual([]);
+    expect(fields.filter((key) => !table.includes(`\n| \`${key}\` |`))).toEqual([]);
   });
 
   it('states the actual limits', () => {
@@ -68,7 +71,7 @@ describe('the hooks documentation', () => {
     expect(HOOKS).toContain(
       `${actions} actions per phase and ${MAX_OUTPUTS} outputs of ${MAX_OUTPUT_LENGTH.toLocaleString('en')} characters`,
     );
-    expect(HOOKS).toContain(`at most ${retries.maximum} |`);
+    expect(HOOKS).toContain(`at most ${retries.maximum} retries`);
     expect(lines).toBeLessThanOrEqual(2_000);
     expect(lines).toBeGreaterThan(1_900);
     expect(bytes).toBeLessThanOrEqual(257 * 1024);
