@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { SecureContext } from 'node:tls';
 import { Fault } from '../../core/fault.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
-import { createTrust, findProxyProblem, openRequest } from '../http/outbound.ts';
+import { createTrust, openRequest } from '../http/outbound.ts';
 import { readCaFile } from './credential-files.ts';
 
 export interface TransportOptions {
@@ -39,8 +39,6 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
     new Fault('FORGE_UNREACHABLE', `the forge at ${url.origin} ${problem}`);
   const { env, timeoutMs = TIMEOUT_MS } = options;
   const trust = url.protocol === 'https:' ? await loadTrust(options) : {};
-  const proxyProblem = findProxyProblem(url, env);
-  if (proxyProblem) throw unreachable(proxyProblem);
   const deadline = AbortSignal.timeout(timeoutMs);
   const abort = signal ? AbortSignal.any([signal, deadline]) : deadline;
   const headers = {
@@ -54,7 +52,7 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   try {
     const response = await openRequest(
       { method, url, headers, body: body === undefined ? undefined : toAsciiJson(body), signal: abort },
-      { env, trust, timeoutMs },
+      { env, trust, timeoutMs, createError: (problem) => unreachable(`cannot be reached: ${problem}`) },
     );
     for await (const chunk of response as AsyncIterable<Buffer>) {
       size += chunk.length;

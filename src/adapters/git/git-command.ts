@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile, realpath, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { addExemptHost } from '../http/proxy.ts';
 import { redactor } from '../process/redact.ts';
 import type { SourceAddress } from './source-address.ts';
 
@@ -107,7 +108,12 @@ export function buildFetchEnvironment(
   network: Readonly<Record<string, string>>,
 ): Record<string, string> {
   const environment = buildGitEnvironment(mirrorDir);
-  if (address.kind === 'http') return { ...environment, ...network, ...buildHeaderVariables(address.url, credentials) };
+  if (address.kind === 'http')
+    return {
+      ...environment,
+      ...addExemptHost(new URL(address.url), network),
+      ...buildHeaderVariables(address.url, credentials),
+    };
   if (address.kind === 'ssh') return { ...environment, ...buildSshVariables(mirrorDir, credentials) };
   return environment;
 }

@@ -6,7 +6,8 @@ import { truncate } from '../../core/notify/plain-text.ts';
 import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { readCaFile, readSmallFile } from '../forge/credential-files.ts';
-import { createTrust, type Environment } from '../http/outbound.ts';
+import { createTrust } from '../http/outbound.ts';
+import type { Environment } from '../http/proxy.ts';
 import { Redactor, redactor } from '../process/redact.ts';
 
 export const TIMEOUT_MS = 15_000;

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { parseRetryAfter } from '../../core/notify/retry-after.ts';
 import type { SendResult } from '../../ports/receiver.ts';
-import { findProxyProblem, openRequest } from '../http/outbound.ts';
+import { openRequest } from '../http/outbound.ts';
 import { type Attempt, SettingsError, TIMEOUT_MS } from './attempt.ts';
 
 const MAX_RESPONSE_BYTES = 16 * 1024;
@@ -21,12 +21,11 @@ export async function post(
   attempt: Attempt,
 ): Promise<SendResult> {
   const { env, signal } = attempt;
-  const problem = findProxyProblem(url, env);
-  if (problem) throw new SettingsError(`the server ${problem}`);
+  const createError = (problem: string): Error => new SettingsError(`the server cannot be reached: ${problem}`);
   const trust = url.protocol === 'https:' ? await attempt.loadTrust() : {};
   const response = await openRequest(
     { method: 'POST', url, headers: { 'User-Agent': 'windlass', ...headers }, body, signal },
-    { env, trust, timeoutMs: TIMEOUT_MS },
+    { env, trust, timeoutMs: TIMEOUT_MS, createError },
   );
   try {
     return await classifyResponse(response, attempt);

@@ -1,7 +1,8 @@
 // Creates the AWS SDK client for an S3 archive store. The SDK is large, so it is imported on first use.
 import type { S3Client } from '@aws-sdk/client-s3';
+import { Fault } from '../../../core/fault.ts';
+import { createProxyOptions, type Environment, type ProxyOptions, S3_PROXY_VARIABLES } from '../../http/proxy.ts';
 import { cacheCredentials, type S3Credentials } from './s3-credentials.ts';
-import { createProxyOptions, type Environment } from './s3-proxy.ts';
 
 const AGENT_OPTIONS = { keepAlive: true, maxSockets: 16 };
 
@@ -37,7 +38,7 @@ export async function loadS3Client(config: S3Config): Promise<LoadedS3Client> {
   const endpoint = resolveEndpoint(config);
   const tls = endpoint.protocol === 'https:' && config.ca !== null ? { ca: await config.ca() } : {};
   const sdk = await import('@aws-sdk/client-s3');
-  const agent = { ...AGENT_OPTIONS, ...createProxyOptions(new URL(formatS3Url(config)), config.env ?? {}) };
+  const agent = { ...AGENT_OPTIONS, ...createS3ProxyOptions(new URL(formatS3Url(config)), config.env ?? {}) };
   const getCredentials = cacheCredentials(config.credentials);
   // The SDK fills in omitted options from AWS_* variables, ~/.aws and the instance metadata service. They are all set
   // here, so that only `config` decides where requests go and how they are signed.
@@ -71,6 +72,12 @@ export async function loadS3Client(config: S3Config): Promise<LoadedS3Client> {
     },
   });
   return { sdk, client };
+}
+
+export function createS3ProxyOptions(target: URL, env: Environment): ProxyOptions {
+  const createFault = (problem: string): Fault =>
+    new Fault('ARCHIVE_DENIED', `cannot reach ${target.host}: ${problem}`);
+  return createProxyOptions(target, env, S3_PROXY_VARIABLES, createFault);
 }
 
 /** Formats the store's URL, without credentials, for messages. */

@@ -1,10 +1,10 @@
 // Gets temporary S3 credentials from a web identity, container or instance role. The AWS SDK's providers read their
 // variables from this process's environment, so the choice between them reads the same.
 import { Fault } from '../../../core/fault.ts';
+import type { Environment } from '../../http/proxy.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
-import { SILENT_LOGGER } from './s3-client.ts';
+import { createS3ProxyOptions, SILENT_LOGGER } from './s3-client.ts';
 import type { S3Credentials } from './s3-credentials.ts';
-import { createProxyOptions, type Environment } from './s3-proxy.ts';
 
 const REQUEST_TIMEOUT_MS = 5_000;
 const DEADLINE_MS = 30_000;
@@ -52,7 +52,7 @@ async function createProvider(role: RoleKind, region: string) {
   const endpoint = env['AWS_ENDPOINT_URL_STS'] || env['AWS_ENDPOINT_URL'] || `https://sts.${region}.amazonaws.com`;
   if (!URL.canParse(endpoint))
     throw new Fault('ARCHIVE_DENIED', 'AWS_ENDPOINT_URL_STS or AWS_ENDPOINT_URL is not a valid URL');
-  const agent = { keepAlive: false, ...createProxyOptions(new URL(endpoint), env) };
+  const agent = { keepAlive: false, ...createS3ProxyOptions(new URL(endpoint), env) };
   return (await import('@aws-sdk/credential-provider-web-identity')).fromTokenFile({
     logger: SILENT_LOGGER,
     roleSessionName: env['AWS_ROLE_SESSION_NAME'] || 'windlass',

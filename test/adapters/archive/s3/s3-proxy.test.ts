@@ -3,9 +3,8 @@ import { once } from 'node:events';
 import { createServer, request as sendRequest } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import type { S3Config } from '../../../../src/adapters/archive/s3/s3-client.ts';
+import { createS3ProxyOptions, type S3Config } from '../../../../src/adapters/archive/s3/s3-client.ts';
 import { S3Objects } from '../../../../src/adapters/archive/s3/s3-objects.ts';
-import { selectProxy } from '../../../../src/adapters/archive/s3/s3-proxy.ts';
 import { catchFault, createS3Config, useServerDouble } from '../store-fixture.ts';
 import { S3Double } from './s3-double.ts';
 import { startTlsServer } from './tls-server.ts';
@@ -29,7 +28,7 @@ it.each<[string, Record<string, string>, string | null]>([
   ['http://11.1.2.3:9000', { http_proxy: PROXY, no_proxy: '10.0.0.0/8,10.0.0.0/99,2.3' }, PROXY],
   ['http://[::1]:9000', { http_proxy: PROXY, no_proxy: '::1' }, null],
 ])('reaches %s with %j through %s', (target, env, proxy) => {
-  expect(selectProxy(new URL(target), env)).toBe(proxy);
+  expect(createS3ProxyOptions(new URL(target), env).proxyEnv?.https_proxy ?? null).toBe(proxy);
 });
 
 /** Forwards only to `origin`, and only with the right login. */
