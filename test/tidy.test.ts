@@ -166,8 +166,8 @@ describe('source layout', () => {
     ];
     const violations: string[] = [];
     for (const file of FILES.filter((path) => getModule(path) === 'core')) {
-      // OpenPGP.js has only an asynchronous API.
-      const asynchronous = /\/openpgp[\w-]*\.ts$/.test(file);
+      // OpenPGP.js has only an asynchronous API, and core/async only waits for work that its callers pass in.
+      const asynchronous = /\/(openpgp|core\/async\/)[\w-]*\.ts$/.test(file);
       // Only `require` can load the template engine on first use without making the loader asynchronous.
       const allowedLine =
         inSrc(file) === 'core/render/app/template.ts' && "import { createRequire } from 'node:module';";

@@ -1,9 +1,9 @@
 // Opens a forge: the controller's from its settings, and a clone's from its remote URL and the user's token.
 import { unescape as decodeUrlText } from 'node:querystring';
-import { readTokenFile } from '../adapters/forge/credential-files.ts';
 import { detectForge } from '../adapters/forge/detect.ts';
 import { openForge } from '../adapters/forge/http-forge.ts';
 import type { TransportOptions } from '../adapters/forge/transport.ts';
+import { readTokenFile } from '../adapters/http/credential-files.ts';
 import {
   buildCompareUrl,
   FORGE_KINDS,

@@ -1,7 +1,7 @@
 // Connects a command to a controller's HTTP API. It reads no configuration and opens no state directory.
-import { X509Certificate } from 'node:crypto';
 import { RealClock } from '../adapters/clock/real-clock.ts';
 import { type ApiEndpoint, createApiConnection } from '../adapters/http/api-connection.ts';
+import { hasCertificate } from '../adapters/http/credential-files.ts';
 import { redactor } from '../adapters/process/redact.ts';
 import { connectServices } from '../app/remote/remote-services.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
@@ -47,9 +47,5 @@ function parseAddress(address: string): Pick<ApiEndpoint, 'url' | 'socketPath'> 
 function checkCertificate(ca: string, url: URL): void {
   if (url.protocol !== 'https:')
     throw new UsageError('a CA file is given, but the address of the server does not start with https://');
-  try {
-    new X509Certificate(ca);
-  } catch {
-    throw new UsageError('the CA file contains no certificate in PEM format');
-  }
+  if (!hasCertificate(ca)) throw new UsageError('the CA file contains no certificate in PEM format');
 }

@@ -1,6 +1,7 @@
 // Reads the body of a request into memory, up to a size limit.
 import type { IncomingMessage } from 'node:http';
 import type { MiddlewareHandler } from 'hono';
+import { readAtMost } from '../core/async/read-at-most.ts';
 import type { ServerEnv } from './context.ts';
 import { HttpError } from './errors.ts';
 
@@ -18,19 +19,11 @@ export function limitBody(maxBytes: number): MiddlewareHandler<ServerEnv> {
 }
 
 async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<Buffer<ArrayBuffer>> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  try {
-    for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
-      size += chunk.length;
-      if (size > maxBytes) break;
-      chunks.push(chunk);
-    }
-  } catch {
+  const body = await readAtMost(incoming.iterator({ destroyOnReturn: false }), maxBytes).catch(() => {
     throw new HttpError('USAGE', 'the request body is incomplete', 'send the request again');
-  }
-  if (size > maxBytes) throw refuseLarge(maxBytes);
-  return Buffer.concat(chunks);
+  });
+  if (body === null) throw refuseLarge(maxBytes);
+  return body;
 }
 
 const refuseLarge = (maxBytes: number): HttpError =>

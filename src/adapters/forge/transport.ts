@@ -1,10 +1,9 @@
 // Sends one HTTP request to a forge, through the same proxy and with the same CA certificates as git.
 import type { IncomingHttpHeaders } from 'node:http';
-import type { SecureContext } from 'node:tls';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
-import { createTrust, openRequest } from '../http/outbound.ts';
-import { readCaFile } from './credential-files.ts';
+import { loadTrust, openRequest } from '../http/outbound.ts';
 
 export interface TransportOptions {
   /** The source of the proxy and CA variables. */
@@ -38,7 +37,9 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
   const unreachable = (problem: string): Fault =>
     new Fault('FORGE_UNREACHABLE', `the forge at ${url.origin} ${problem}`);
   const { env, timeoutMs = TIMEOUT_MS } = options;
-  const trust = url.protocol === 'https:' ? await loadTrust(options) : {};
+  const caFile = options.caFile || env['GIT_SSL_CAINFO'] || env['SSL_CERT_FILE'];
+  const trust =
+    url.protocol === 'https:' ? await loadTrust(caFile, (problem) => new Fault('FORGE_UNREACHABLE', problem)) : {};
   const deadline = AbortSignal.timeout(timeoutMs);
   const abort = signal ? AbortSignal.any([signal, deadline]) : deadline;
   const headers = {
@@ -47,19 +48,14 @@ export async function sendRequest(request: HttpRequest, options: TransportOption
     ...(body === undefined ? {} : { 'Content-Type': 'application/json' }),
     ...request.headers,
   };
-  const chunks: Buffer[] = [];
-  let size = 0;
   try {
     const response = await openRequest(
       { method, url, headers, body: body === undefined ? undefined : toAsciiJson(body), signal: abort },
       { env, trust, timeoutMs, createError: (problem) => unreachable(`cannot be reached: ${problem}`) },
     );
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      size += chunk.length;
-      if (size > MAX_RESPONSE_BYTES) throw unreachable('sent a response larger than 16 MiB');
-      chunks.push(chunk);
-    }
-    return { status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(chunks).toString() };
+    const bytes = await readAtMost(response, MAX_RESPONSE_BYTES);
+    if (bytes === null) throw unreachable('sent a response larger than 16 MiB');
+    return { status: response.statusCode ?? 0, headers: response.headers, text: bytes.toString() };
   } catch (error) {
     signal?.throwIfAborted();
     if (error instanceof Fault) throw error;
@@ -78,9 +74,4 @@ function toAsciiJson(value: unknown): string {
     /[\u0080-\uffff]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-async function loadTrust({ caFile, env }: TransportOptions): Promise<{ secureContext: SecureContext }> {
-  const file = caFile || env['GIT_SSL_CAINFO'] || env['SSL_CERT_FILE'];
-  return createTrust(file ? await readCaFile(file) : undefined);
 }

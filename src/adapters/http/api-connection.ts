@@ -2,6 +2,7 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { createParser } from 'eventsource-parser';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { toSafeLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ApiConnection, ApiMessage, ApiRequest } from '../../ports/api-connection.ts';
@@ -124,14 +125,9 @@ async function readJson(endpoint: ApiEndpoint, response: IncomingMessage, limits
       endpoint,
       `redirects to ${toSafeLine(headers.location ?? 'another address', 200)}; the token is not sent there`,
     );
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > limits.maxBytes) throw tooLarge(endpoint, limits);
-    chunks.push(chunk);
-  }
-  const data = parseJson(Buffer.concat(chunks).toString());
+  const bytes = await readAtMost(response, limits.maxBytes);
+  if (bytes === null) throw tooLarge(endpoint, limits);
+  const data = parseJson(bytes.toString());
   if (status < 300 && data !== undefined) return { event: 'result', data };
   if (typeof (data as { error?: { code?: unknown } } | null)?.error?.code === 'string') return { event: 'error', data };
   // A reverse proxy answers like this while the controller is down.

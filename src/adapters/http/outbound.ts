@@ -2,6 +2,7 @@
 import { Agent as HttpAgent, type IncomingMessage, request as requestHttp } from 'node:http';
 import { Agent as HttpsAgent, request as requestHttps } from 'node:https';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
+import { readCaFile } from './credential-files.ts';
 import { createProxyOptions, type Environment, GIT_PROXY_VARIABLES } from './proxy.ts';
 
 export interface OutboundRequest {
@@ -23,9 +24,15 @@ export interface OutboundOptions {
 
 let defaultTrust: SecureContext | undefined;
 
-/** Trusts the PEM certificates in `ca`, or without it the default ones. */
-export function createTrust(ca: string | undefined): { secureContext: SecureContext } {
-  if (ca !== undefined) return { secureContext: createSecureContext({ ca }) };
+/** Trusts the certificates in `caFile`, or without it the default ones. */
+export async function loadTrust(
+  caFile: string | undefined,
+  createError: (problem: string) => Error,
+): Promise<{ secureContext: SecureContext }> {
+  if (caFile) {
+    const ca = await readCaFile(caFile, (reason) => createError(`the CA file ${caFile} ${reason}`));
+    return { secureContext: createSecureContext({ ca }) };
+  }
   // Git trusts the CAs of the operating system, which Node.js ignores by default.
   defaultTrust ??= createSecureContext({ ca: [...getCACertificates('default'), ...getCACertificates('system')] });
   return { secureContext: defaultTrust };

@@ -5,8 +5,8 @@ import type { Notification } from '../../core/notify/notification.ts';
 import { truncate } from '../../core/notify/plain-text.ts';
 import type { ReceiverSettings } from '../../core/notify/receiver-settings.ts';
 import type { SendResult } from '../../ports/receiver.ts';
-import { readCaFile, readSmallFile } from '../forge/credential-files.ts';
-import { createTrust } from '../http/outbound.ts';
+import { readSmallFile } from '../http/credential-files.ts';
+import { loadTrust } from '../http/outbound.ts';
 import type { Environment } from '../http/proxy.ts';
 import { Redactor, redactor } from '../process/redact.ts';
 
@@ -59,9 +59,8 @@ export class Attempt {
   }
 
   /** GIT_SSL_CAINFO is left out: the private CA of a git server would make every public service fail. */
-  async loadTrust(): Promise<{ secureContext: SecureContext }> {
-    const file = this.settings.caFile ?? this.env['SSL_CERT_FILE'];
-    return createTrust(file ? await readCaFile(file) : undefined);
+  loadTrust(): Promise<{ secureContext: SecureContext }> {
+    return loadTrust(this.settings.caFile ?? this.env['SSL_CERT_FILE'], (problem) => new SettingsError(problem));
   }
 
   /** Makes text from the receiver safe to log and store. An error page often repeats the requested path. */

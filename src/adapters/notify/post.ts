@@ -1,5 +1,6 @@
 // Posts a message to an HTTP receiver and classifies the response.
 import type { IncomingMessage } from 'node:http';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { parseRetryAfter } from '../../core/notify/retry-after.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { openRequest } from '../http/outbound.ts';
@@ -39,7 +40,8 @@ async function classifyResponse(response: IncomingMessage, attempt: Attempt): Pr
   if (status >= 200 && status < 300) return { outcome: 'delivered' };
   if (status >= 300 && status < 400)
     return { outcome: 'refused', detail: `HTTP ${status}: redirects are not followed; configure the final URL` };
-  const text = (await readStart(response)).trim();
+  // The status decides the outcome, so a body that is too long or breaks off only loses its explanation.
+  const text = (await readAtMost(response, MAX_RESPONSE_BYTES).catch(() => null))?.toString().trim() ?? '';
   const fields = parseFields(text);
   // Slack responds with one word. The other services explain the error in a JSON field.
   const reason = [fields['error'], fields['message'], /^[a-z_]{1,50}$/.exec(text)?.[0]].find(
@@ -57,20 +59,6 @@ async function classifyResponse(response: IncomingMessage, attempt: Attempt): Pr
     ...(afterMs !== null && { afterMs }),
     ...(status === 403 && { mayBeRefusal: true }),
   };
-}
-
-/** The status decides the outcome, so a body that is too long or breaks off only loses its explanation. */
-async function readStart(response: IncomingMessage): Promise<string> {
-  let body = Buffer.alloc(0);
-  try {
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      body = Buffer.concat([body, chunk]);
-      if (body.length > MAX_RESPONSE_BYTES) return '';
-    }
-  } catch {
-    return '';
-  }
-  return body.toString();
 }
 
 function parseFields(text: string): Readonly<Record<string, unknown>> {

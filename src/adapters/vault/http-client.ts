@@ -1,11 +1,11 @@
 // Sends requests to the HTTP API of OpenBao or HashiCorp Vault. It follows no redirect, because that could send the
 // token to another host.
-import { X509Certificate } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
+import { readCaFile } from '../http/credential-files.ts';
 
 export interface VaultConnection {
   readonly address: string;
@@ -48,7 +48,6 @@ export interface VaultClient {
 
 const TIMEOUT_MS = 10_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
-const MAX_CA_BYTES = 1024 * 1024;
 
 export function openVaultClient(connection: VaultConnection): VaultClient {
   const base = parseAddress(connection.address);
@@ -73,7 +72,7 @@ export function openVaultClient(connection: VaultConnection): VaultClient {
         ...(namespace === undefined ? {} : { 'X-Vault-Namespace': namespace }),
         ...(body === undefined ? {} : { 'Content-Type': 'application/json' }),
       },
-      ...(caFile === undefined ? {} : { ca: readCaFile(caFile) }),
+      ...(caFile === undefined ? {} : { ca: await readCa(caFile) }),
       signal: signal === undefined ? deadline : AbortSignal.any([deadline, signal]),
     };
     try {
@@ -82,14 +81,15 @@ export function openVaultClient(connection: VaultConnection): VaultClient {
           .on('error', reject)
           .end(body === undefined ? undefined : JSON.stringify(body));
       });
+      const bytes = await readAtMost(response, MAX_RESPONSE_BYTES);
+      if (bytes === null) throw unreachable(`sent a response larger than ${MAX_RESPONSE_BYTES} bytes`);
       return {
         status: response.statusCode ?? 0,
-        body: parseBody(await readBody(response)),
+        body: parseBody(bytes.toString()),
         serverTimeMs: Date.parse(response.headers.date ?? '') || null,
       };
     } catch (error) {
-      if (error instanceof ResponseTooLargeError)
-        throw unreachable(`sent a response larger than ${MAX_RESPONSE_BYTES} bytes`);
+      if (error instanceof Fault) throw error;
       if (deadline.aborted) throw unreachable('did not respond in time', error);
       const { code = '' } = error as NodeJS.ErrnoException;
       if (isTlsErrorCode(code))
@@ -125,19 +125,11 @@ export function openVaultClient(connection: VaultConnection): VaultClient {
   };
 }
 
-function readCaFile(path: string): Buffer {
-  try {
-    const stats = statSync(path);
-    if (!stats.isFile() || stats.size > MAX_CA_BYTES) throw new Error('it is not a file of at most 1 MiB');
-    const pem = readFileSync(path);
-    // Node.js would silently ignore other content and then report an unknown issuer.
-    if (!pem.includes('-----BEGIN CERTIFICATE-----')) throw new Error('it contains no PEM certificate');
-    new X509Certificate(pem);
-    return pem;
-  } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    throw new Fault('VAULT_UNREACHABLE', `cannot load vault.caFile ${path}: ${reason}`, { data: { path }, cause });
-  }
+function readCa(path: string): Promise<string> {
+  return readCaFile(
+    path,
+    (reason) => new Fault('VAULT_UNREACHABLE', `vault.caFile ${path} ${reason}`, { data: { path } }),
+  );
 }
 
 function parseBody(text: string): VaultResponse['body'] {
@@ -160,19 +152,6 @@ function parseAddress(text: string): URL {
   if (url.username !== '' || url.password !== '' || url.search !== '' || !/^https?:$/.test(url.protocol))
     throw new Fault('USAGE', 'vault.address must be an http or https URL without credentials or a query');
   return url;
-}
-
-class ResponseTooLargeError extends Error {}
-
-async function readBody(response: IncomingMessage): Promise<string> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_RESPONSE_BYTES) throw new ResponseTooLargeError();
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString('utf8');
 }
 
 /** Formats the server's error messages as a suffix of limited length, or returns '' if there are none. */

@@ -2,6 +2,7 @@
 
 import { type ParsedArchive, readManifest } from '../../core/archive/manifest.ts';
 import type { RecoverEdge } from '../../core/archive/recover-order.ts';
+import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
@@ -14,14 +15,9 @@ export async function readArchiveBlob(
   sizeBytes: number,
   signal?: AbortSignal,
 ): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of archives.readBlob(digest, signal)) {
-    size += chunk.length;
-    if (size > sizeBytes) throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} is larger than the size in its manifest`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+  const bytes = await readAtMost(archives.readBlob(digest, signal), sizeBytes);
+  if (bytes === null) throw new Fault('ARCHIVE_DAMAGED', `blob ${digest} is larger than the size in its manifest`);
+  return bytes;
 }
 
 interface ArchiveTools {

@@ -5,9 +5,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { readTokenFile } from '../../../src/adapters/forge/credential-files.ts';
 import { type ForgeOptions, openForge } from '../../../src/adapters/forge/http-forge.ts';
 import { MAX_RESPONSE_BYTES } from '../../../src/adapters/forge/transport.ts';
+import { readTokenFile } from '../../../src/adapters/http/credential-files.ts';
 import { type Reply, serve } from './loopback-server.ts';
 
 const TOKEN = 'a-token-of-the-forge';

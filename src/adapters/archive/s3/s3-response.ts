@@ -1,5 +1,6 @@
 // Applies size limits and integrity checks to S3 responses before the AWS SDK parses them.
 import { Readable } from 'node:stream';
+import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { Fault } from '../../../core/fault.ts';
 import { mapS3NetworkError, type S3ResponseHead } from './s3-errors.ts';
 
@@ -45,13 +46,6 @@ export async function* streamS3Body(body: Readable, signal: AbortSignal): AsyncG
 }
 
 /** Returns null, and closes the connection, if the body is larger than `maxBytes`. */
-export async function readS3Body(body: Readable, maxBytes: number, signal: AbortSignal): Promise<Buffer | null> {
-  const chunks: Uint8Array[] = [];
-  let sizeBytes = 0;
-  for await (const chunk of streamS3Body(body, signal)) {
-    sizeBytes += chunk.length;
-    if (sizeBytes > maxBytes) return null;
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+export function readS3Body(body: Readable, maxBytes: number, signal: AbortSignal): Promise<Buffer | null> {
+  return readAtMost(streamS3Body(body, signal), maxBytes);
 }

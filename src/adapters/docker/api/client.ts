@@ -4,6 +4,7 @@ import http from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
+import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import { isOlderVersion } from '../older-version.ts';
@@ -296,19 +297,12 @@ function formatQuery(request: ApiRequest): string {
 }
 
 async function readAll(response: http.IncomingMessage, maxBytes: number, path: string): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > maxBytes) {
-      response.destroy();
-      throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is larger than ${maxBytes} bytes`);
-    }
-    chunks.push(chunk);
-  }
+  const body = await readAtMost(response, maxBytes);
+  if (body === null)
+    throw new Fault('ENGINE_REFUSED', `the Docker engine's response to ${path} is larger than ${maxBytes} bytes`);
   // Without a Content-Length, a lost connection ends the stream just as a complete body does.
   if (!response.complete) throw Object.assign(new Error('the response was truncated'), { code: 'ECONNRESET' });
-  return Buffer.concat(chunks);
+  return body;
 }
 
 function parseJson<T>(body: Buffer, path: string): T {

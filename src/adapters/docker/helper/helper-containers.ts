@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
+import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
 import { FILES_HELPER, helperLabel, helperOwnerLabel } from '../volume-owner.ts';
@@ -231,15 +232,9 @@ function buildCreateRequest(image: string, binds: readonly HelperBind[], owner: 
 
 /** A frame is a stream byte, three zero bytes, a four-byte length and the payload. */
 async function readOutput(response: IncomingMessage): Promise<Omit<HelperResult, 'exitCode'>> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_OUTPUT_BYTES)
-      throw new Fault('ENGINE_REFUSED', `a helper container printed more than ${MAX_OUTPUT_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  const frames = Buffer.concat(chunks);
+  const frames = await readAtMost(response, MAX_OUTPUT_BYTES);
+  if (frames === null)
+    throw new Fault('ENGINE_REFUSED', `a helper container printed more than ${MAX_OUTPUT_BYTES} bytes`);
   const [stdout, stderr]: [Buffer[], Buffer[]] = [[], []];
   for (let offset = 0; offset < frames.length; ) {
     const start = offset + FRAME_HEADER_BYTES;

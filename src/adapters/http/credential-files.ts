@@ -1,4 +1,5 @@
-// Reads the forge's token and CA certificates from files, which can be replaced while the controller runs.
+// Reads tokens and CA certificates from files, which can be replaced while the controller runs.
+import { X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { Fault } from '../../core/fault.ts';
 
@@ -13,12 +14,21 @@ export async function readTokenFile(path: string): Promise<string> {
   return token;
 }
 
-export async function readCaFile(path: string): Promise<string> {
-  const createFault = (reason: string): Fault => new Fault('FORGE_UNREACHABLE', `the CA file ${path} ${reason}`);
-  const pem = await readSmallFile(path, MAX_CA_BYTES, createFault);
-  // Node.js would silently ignore other content and then report an unknown issuer.
-  if (!pem.includes('-----BEGIN CERTIFICATE-----')) throw createFault('contains no PEM certificate');
+/** `createError` gets the reason as the end of a sentence about the file. */
+export async function readCaFile(path: string, createError: (reason: string) => Error): Promise<string> {
+  const pem = await readSmallFile(path, MAX_CA_BYTES, createError);
+  if (!hasCertificate(pem)) throw createError('contains no PEM certificate');
   return pem;
+}
+
+/** Node.js would silently ignore other content and then report an unknown issuer. */
+export function hasCertificate(pem: string): boolean {
+  try {
+    new X509Certificate(pem);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 export async function readSmallFile(
