@@ -1,8 +1,9 @@
 // Runs the approved requests one at a time, in the background, because a restore can take hours.
+
+import type { Semaphore } from '../core/async/concurrency.ts';
 import { asFault } from '../core/fault.ts';
 import type { RequestHost } from '../operations/requests/request-host.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
-import type { Mutex } from './mutex.ts';
 import type { Recovery } from './recovery.ts';
 import type { Resync } from './resync.ts';
 import type { ControllerScope } from './scope.ts';
@@ -15,7 +16,7 @@ export interface RequestRunnerParts {
 
 export interface RequestSource {
   /** Held while a commit is being accepted. A request that is evaluated at an older commit would be refused. */
-  readonly lock: Mutex;
+  readonly lock: Semaphore;
   /** Whether the last fetch succeeded and its tip was accepted. */
   isCurrent(): boolean;
   refresh(trigger: string): Promise<void>;

@@ -1,4 +1,6 @@
 // Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
+
+import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';
 import { acceptRevision, recordRewrittenTip } from '../operations/source/accept-revision.ts';
@@ -7,7 +9,6 @@ import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { getRevisionVerification } from '../operations/source/verify-revision.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { FleetStatus } from './fleet-status.ts';
-import { Mutex } from './mutex.ts';
 import type { Nodes } from './nodes.ts';
 import { RequestRunner } from './request-runner.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
@@ -23,7 +24,7 @@ const MAX_FETCHES_PER_RESYNC = 10;
 
 export class SourceReconciler {
   readonly requests: RequestRunner;
-  readonly #lock = new Mutex();
+  readonly #lock = new Semaphore(1);
   readonly #scope: ControllerScope;
   readonly #parts: SourceReconcilerParts;
   #fetching: Promise<void> | null = null;

@@ -1,4 +1,6 @@
 // Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
+
+import { Semaphore } from '../core/async/concurrency.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { listDeclaredDependents } from '../core/spec/fleet-index.ts';
@@ -6,7 +8,6 @@ import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
-import { WorkerSlots } from '../operations/deploy/worker-slots.ts';
 import { findClaimingRequest } from '../operations/guards/claimed-stacks.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
@@ -66,7 +67,7 @@ const isAtAppliedState = ({ applied, resolved, diff }: EvaluatedStack): boolean 
 export class StackReconciler {
   readonly #scope: NodeScope;
   readonly #parts: StackReconcilerParts;
-  readonly #slots: WorkerSlots;
+  readonly #slots: Semaphore;
   readonly #partialHealer: PartialHealer;
   readonly #restoredHealer: RestoredHealer;
   /** The stacks in backoff, whose status must keep showing the failure while their applied revision is healed. */
@@ -77,7 +78,7 @@ export class StackReconciler {
     this.#parts = parts;
     this.#partialHealer = new PartialHealer(scope);
     this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
-    this.#slots = new WorkerSlots(scope.deps.settings.concurrency);
+    this.#slots = new Semaphore(scope.deps.settings.concurrency);
   }
 
   async reconcile(name: string, triggers: ReadonlySet<string>): Promise<ReconcileResult> {

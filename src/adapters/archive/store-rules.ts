@@ -11,10 +11,10 @@ import {
 } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
+import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStoreEntry, StoredManifest } from '../../ports/archive-store.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
-import { forEachConcurrently } from './concurrency.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
 export const MAX_SIGNATURE_BYTES = 4 * 1024;

@@ -1,6 +1,7 @@
 // Implements the ContainerEngine port, with Docker Compose for projects and the Engine API for the rest.
 
 import { availableParallelism } from 'node:os';
+import { awaitAll, Semaphore } from '../../core/async/concurrency.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
 import { Fault } from '../../core/fault.ts';
 import { joinSharedNetworks } from '../../core/render/shared-networks.ts';
@@ -16,7 +17,6 @@ import type {
   RunResult,
   UpInput,
 } from '../../ports/container-engine.ts';
-import { awaitAll, createLimiter } from '../concurrency.ts';
 import type { Run } from '../process/run.ts';
 import { type ApiRequest, openApiClient, toAbortFault } from './api/client.ts';
 import type { EngineHost, Environment } from './api/endpoint.ts';
@@ -82,7 +82,7 @@ const DEFAULT_LIMITS: DockerEngineLimits = {
 };
 
 /** All nodes share this limit, because `docker compose config` runs on this host. Each run takes tens of megabytes. */
-const limitResolves = createLimiter(Math.max(8, availableParallelism()));
+const resolveSlots = new Semaphore(Math.max(8, availableParallelism()));
 
 function toRestartPolicy(restart: string) {
   const [policy = 'no', maxRetries = '0'] = restart.split(':');
@@ -283,7 +283,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observeProject,
     observeImages,
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
-    resolve: (input: ResolveInput) => limitResolves(() => compose.resolve(input)),
+    resolve: (input: ResolveInput) => resolveSlots.run(() => compose.resolve(input)),
     up,
     stopServices: (input) =>
       mutateProject(input, () => withEngine(host, input.signal, (signal) => compose.stop({ ...input, signal }))),

@@ -1,10 +1,10 @@
 // Reads the engine's containers, networks, volumes and images, inspecting only containers whose details are not cached.
 
+import { awaitAll, forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ContainerDetail, Observed, ObservedContainer, ObservedImage } from '../../core/state/observed.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ObserveOptions } from '../../ports/container-engine.ts';
-import { awaitAll, forEachConcurrently } from '../concurrency.ts';
 import type { ApiClient, ApiRequest } from './api/client.ts';
 import {
   type ApiContainer,

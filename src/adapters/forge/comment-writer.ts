@@ -1,4 +1,6 @@
 // Keeps one comment on a pull request. Anyone can copy the marker, so a comment is ours only if our user wrote it.
+
+import { Semaphore } from '../../core/async/concurrency.ts';
 import type { ApiClient } from './api-client.ts';
 import type { JsonValue } from './json-value.ts';
 import type { Platform } from './platform.ts';
@@ -16,7 +18,7 @@ export class CommentWriter {
   readonly #platform: Platform;
   readonly #readToken: () => Promise<string>;
   #author: { readonly token: string; id: unknown } | null = null;
-  #lastWrite: Promise<unknown> = Promise.resolve();
+  readonly #lock = new Semaphore(1);
 
   constructor(api: ApiClient, platform: Platform, readToken: () => Promise<string>) {
     this.#api = api;
@@ -27,9 +29,7 @@ export class CommentWriter {
   /** Calls run one after another, because two at once would both create the comment. */
   upsert(number: number, marker: string, text: string, signal?: AbortSignal): Promise<Outcome> {
     if (!/^[\w:./-]{1,200}$/.test(marker)) throw new Error(`invalid comment marker: ${marker}`);
-    const write = this.#lastWrite.then(() => this.#write(number, `<!-- ${marker} -->`, text, signal));
-    this.#lastWrite = write.catch(() => {});
-    return write;
+    return this.#lock.run(() => this.#write(number, `<!-- ${marker} -->`, text, signal));
   }
 
   async #write(number: number, header: string, text: string, signal?: AbortSignal): Promise<Outcome> {

@@ -1,4 +1,6 @@
 // The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
+
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -96,7 +98,7 @@ class GitSource implements Source {
   #ready: Promise<OpenedMirror> | null = null;
   /** The ref's last value and the commit that it resolved to. They differ for an annotated tag. */
   #accepted: { readonly raw: string; readonly tip: string } | null = null;
-  #listingQueue: Promise<unknown> = Promise.resolve();
+  readonly #listingLock = new Semaphore(1);
 
   constructor(options: SourceOptions, address: SourceAddress) {
     this.#options = options;
@@ -167,12 +169,7 @@ class GitSource implements Source {
     const cached = this.#listings.get(commit);
     if (cached !== undefined) return cached;
     // Listings run one at a time. Concurrent ones would load the same trees twice and evict each other's cache entries.
-    const queued = this.#listingQueue.then(
-      () => this.#list(commit),
-      () => this.#list(commit),
-    );
-    this.#listingQueue = queued.catch(() => {});
-    return queued;
+    return this.#listingLock.run(() => this.#list(commit));
   }
 
   async blob(oid: string, maxBytes: number): Promise<Uint8Array> {

@@ -1,27 +1,24 @@
 // Decides when each stack of a layer starts. A stack holds one of its node's workers from its first step until its
 // containers have started, so its files and pre hooks are never applied long before its containers are replaced.
 
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { Schedule } from '../../engine/fan-out.ts';
-import { WorkerSlots } from './worker-slots.ts';
 
 /** The most stacks of a node that are deployed at once, including those that settle. */
 const MAX_IN_FLIGHT = 64;
 /** Compose runs on this host for every node, so the total is limited to the workers of this many nodes. */
 const MAX_BUSY_NODES = 8;
 
-/** The engine's `halted` ends the admission, and running stacks always return their workers. */
-const NEVER = new AbortController().signal;
-
 /** Waits for a worker of the stack's node, and resolves to the function that returns it. */
-type WorkerPool = (stack: string, signal: AbortSignal) => Promise<() => void>;
+type WorkerPool = (stack: string, signal?: AbortSignal) => Promise<() => void>;
 
 function createWorkerPool(concurrency: number): WorkerPool {
-  const total = new WorkerSlots(concurrency * MAX_BUSY_NODES);
-  const nodes = new Map<string, WorkerSlots>();
+  const total = new Semaphore(concurrency * MAX_BUSY_NODES);
+  const nodes = new Map<string, Semaphore>();
   return async (stack, signal) => {
     const node = getNodeName(stack);
-    const workers = nodes.get(node) ?? new WorkerSlots(concurrency);
+    const workers = nodes.get(node) ?? new Semaphore(concurrency);
     nodes.set(node, workers);
     const releaseOnNode = await workers.acquire(signal);
     const releaseInTotal = await total.acquire(signal).catch((error: unknown) => {
@@ -54,11 +51,12 @@ export class DeployScheduler {
     const usedSlots = new Set<number>();
     const running: Promise<void>[] = [];
     const admit = async ([node, stacks]: readonly [string, readonly string[]]): Promise<void> => {
-      const inFlight = new WorkerSlots(Math.max(MAX_IN_FLIGHT, this.#concurrency));
+      const inFlight = new Semaphore(Math.max(MAX_IN_FLIGHT, this.#concurrency));
       for (const stack of stacks) {
         this.#queuedNodes.add(node);
-        const leave = await inFlight.acquire(NEVER);
-        this.#releases.set(stack, await this.#deployWorkers(stack, NEVER));
+        // These waits need no signal: `halted` ends the admission, and running stacks always return their workers.
+        const leave = await inFlight.acquire();
+        this.#releases.set(stack, await this.#deployWorkers(stack));
         this.#queuedNodes.delete(node);
         if (halted()) return this.releaseWorker(stack);
         let slot = 0;

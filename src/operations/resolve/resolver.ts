@@ -1,5 +1,6 @@
 // Resolves a loaded stack to its desired state: from the cache, or through the pipeline in resolve/. Never touches the live project folder.
 
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -33,8 +34,7 @@ export class Resolver {
   readonly hostWatch: HostWatch;
   readonly #deps: Dependencies;
   readonly #cache: ResolveCache;
-  #running = 0;
-  readonly #waiting: (() => void)[] = [];
+  readonly #slots = new Semaphore(MAX_PARALLEL_RESOLVES);
   #composeVersion = '';
   // All stacks of a plan start to resolve at once, and each would ask the same.
   readonly #checkEngine = sharePending(() => this.#deps.engine.info());
@@ -72,7 +72,7 @@ export class Resolver {
       signal,
     };
     const run = async (changes: Partial<ResolveRequest> = {}): Promise<{ result: ResolveResult; model: Model }> => {
-      const outcome = await this.#run({ ...request, ...changes });
+      const outcome = await this.#slots.run(() => this.#run({ ...request, ...changes }));
       const errors = outcome.result.diagnostics.filter(({ severity }) => severity === 'error');
       if (errors.length > 0 && !allowBlocked) throw new InvalidStack(errors);
       return outcome;
@@ -127,9 +127,7 @@ export class Resolver {
   }
 
   async #run(request: ResolveRequest): Promise<{ result: ResolveResult; model: Model }> {
-    while (this.#running >= MAX_PARALLEL_RESOLVES) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     const resolution = new Resolution(this.#deps, request);
-    this.#running++;
     try {
       // Compose may have been upgraded under this process. Cached results stay valid, but a new one names its version.
       const composeVersion = await this.#deps.engine.composeVersion(request.signal);
@@ -142,8 +140,6 @@ export class Resolver {
     } finally {
       // Also after a failure, so that the controller retries as soon as the file is fixed.
       this.hostWatch.add(request.stack.name, resolution.fingerprints);
-      this.#running--;
-      this.#waiting.shift()?.();
     }
   }
 }

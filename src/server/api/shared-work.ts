@@ -1,6 +1,7 @@
 // Bounds expensive reads, so that clients cannot take the machine from the controller. Equal requests share one run.
 import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Semaphore } from '../../core/async/concurrency.ts';
 import { refuseBusy } from '../errors.ts';
 
 export interface WorkLimits {
@@ -19,11 +20,13 @@ const refuseAtShutdown = () => refuseBusy('the controller is shutting down');
 export class SharedWork {
   readonly #limits: WorkLimits;
   readonly #results = new Map<string, Promise<unknown>>();
-  readonly #waiting: (() => void)[] = [];
-  #usedSlots = 0;
+  readonly #slots: Semaphore;
+  /** The runs that hold a slot or wait for one. */
+  #admitted = 0;
 
   constructor(limits: WorkLimits) {
     this.#limits = limits;
+    this.#slots = new Semaphore(limits.maxRunning);
   }
 
   /** Callers with the same key get the same result. Throws a 503 beyond the limits, and as soon as `stop` aborts. */
@@ -43,11 +46,9 @@ export class SharedWork {
 
   #start<Result>(key: string, stop: AbortSignal, work: () => Promise<Result>): Promise<Result> {
     const { name, maxRunning, maxWaiting, maxPauseMs } = this.#limits;
-    const isFull = this.#usedSlots >= maxRunning;
-    if (isFull && this.#waiting.length >= maxWaiting) throw refuseBusy(`too many ${name} are waiting`);
-    if (!isFull) this.#usedSlots++;
-    const slot = isFull ? new Promise<void>((resolve) => this.#waiting.push(resolve)) : Promise.resolve();
-    const result = slot.then(async () => {
+    if (this.#admitted >= maxRunning + maxWaiting) throw refuseBusy(`too many ${name} are waiting`);
+    this.#admitted++;
+    const result = this.#slots.acquire().then(async (release) => {
       const startedAt = performance.now();
       try {
         if (stop.aborted) throw refuseAtShutdown();
@@ -55,16 +56,13 @@ export class SharedWork {
       } finally {
         this.#results.delete(key);
         const pauseMs = Math.min(performance.now() - startedAt, maxPauseMs);
-        void sleep(pauseMs, undefined, { ref: false }).then(() => this.#passSlotOn());
+        void sleep(pauseMs, undefined, { ref: false }).then(() => {
+          this.#admitted--;
+          release();
+        });
       }
     });
     this.#results.set(key, result);
     return result;
-  }
-
-  #passSlotOn(): void {
-    const next = this.#waiting.shift();
-    if (next) next();
-    else this.#usedSlots--;
   }
 }

@@ -10,6 +10,7 @@ import {
   readManifest,
 } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
+import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type {
   ArchiveIntegrity,
@@ -19,7 +20,6 @@ import type {
   StoredManifest,
 } from '../../../ports/archive-store.ts';
 import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
-import { forEachConcurrently } from '../concurrency.ts';
 import {
   assertNotGroupMember,
   assertReferencesExist,

@@ -4,9 +4,9 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { posix } from 'node:path';
 import type { FileEntryWithStats, Stats } from 'ssh2';
+import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { throwIfCancelled } from '../archive-fault.ts';
-import { forEachConcurrently } from '../concurrency.ts';
 import {
   MAX_LISTED_KEYS,
   type RemoteObjectInfo,

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { Semaphore } from '../../../core/async/concurrency.ts';
 import { Fault } from '../../../core/fault.ts';
 import { findLooseByPrefix, listObjectDirectories, readLooseObject } from './object-directory.ts';
 import {
@@ -33,7 +34,7 @@ export class InProcessReader implements ObjectReader {
   readonly #fallback: ReaderFallback | undefined;
   #packs: PackedObjects;
   #client: FallbackReader | null = null;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #lock = new Semaphore(1);
   #closed = false;
 
   /** Without a fallback, packs have no budget. Only the limit of the in-process fetch bounds them. */
@@ -67,14 +68,14 @@ export class InProcessReader implements ObjectReader {
 
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#queue;
+    await this.#lock.run(async () => {});
     this.#packs = this.#createPacks();
     await this.#client?.close();
   }
 
   /** Runs lookups one at a time, because they share the budget. Returns null once the git client has taken over. */
   #tryInProcess<Result>(lookup: () => Promise<Result>): Promise<Result | null> {
-    const result = this.#queue.then(async () => {
+    return this.#lock.run(async () => {
       if (this.#client !== null) return null;
       // Lookups do synchronous I/O. Yielding keeps timers and signals working during a long series of them.
       await setImmediate();
@@ -87,8 +88,6 @@ export class InProcessReader implements ObjectReader {
         return null;
       }
     });
-    this.#queue = Promise.allSettled([result]).then(() => undefined);
-    return result;
   }
 
   async #readObject(oid: string, maxBytes: number): Promise<GitObject> {

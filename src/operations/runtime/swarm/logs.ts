@@ -1,4 +1,6 @@
 // Reads the logs of a Swarm stack's tasks through the manager, whichever nodes run them.
+
+import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../../core/swarm/objects.ts';
@@ -67,16 +69,12 @@ async function readAll(
   sources: readonly LogSource[],
   tail: number,
 ): Promise<void> {
-  const queue = sources.values();
   const faults: Fault[] = [];
-  const readers = Array.from({ length: MAX_PARALLEL_READS }, async () => {
-    for (const source of queue) {
-      const fault = await readLog(ctx, request, source, { tail, follow: false, signal: request.signal });
-      // Swarm may have deleted an old task since it was listed.
-      if (fault && !(hasEnded(source.task) && fault.data['status'] === 404)) faults.push(fault);
-    }
+  await forEachConcurrently(sources, MAX_PARALLEL_READS, async (source) => {
+    const fault = await readLog(ctx, request, source, { tail, follow: false, signal: request.signal });
+    // Swarm may have deleted an old task since it was listed.
+    if (fault && !(hasEnded(source.task) && fault.data['status'] === 404)) faults.push(fault);
   });
-  await Promise.all(readers);
   if (faults[0]) throw faults[0];
 }
 
