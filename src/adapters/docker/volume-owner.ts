@@ -1,6 +1,7 @@
 // Sets the owner and mode of a volume's root directory through a temporary helper container that is never started.
 
 import { createHash } from 'node:crypto';
+import { encodeTarHeader, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';
 import { Fault } from '../../core/fault.ts';
 import { LABELS } from '../../core/state/labels.ts';
 import type { ApiClient } from './api/client.ts';
@@ -50,7 +51,8 @@ export async function chownVolumeRoot(
       method: 'PUT',
       path: `/containers/${id}/archive`,
       query: { path: '/', noOverwriteDirNonDir: true },
-      body: packEmptyDirectory(MOUNT_POINT, mode, owner.uid, owner.gid),
+      // Extracting an empty directory leaves the contents of the volume untouched.
+      body: Buffer.concat([encodeTarHeader(`${MOUNT_POINT}/`, 0, '5', mode, owner), TAR_END_MARKER]),
       signal,
     });
   } finally {
@@ -73,23 +75,4 @@ async function removeHelper(client: ApiClient, idOrName: string): Promise<void> 
 function isOwnerId(id: number): boolean {
   // The tar header has space for seven octal digits.
   return Number.isInteger(id) && id >= 0 && id <= 0o7777777;
-}
-
-/** Builds a ustar archive of one empty directory. Extracting it leaves the contents of the volume untouched. */
-function packEmptyDirectory(name: string, mode: number, uid: number, gid: number): Buffer {
-  const header = Buffer.alloc(512);
-  const writeOctal = (value: number, offset: number, width: number) =>
-    header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
-  header.write(`${name}/`, 0, 'latin1');
-  writeOctal(mode, 100, 8);
-  writeOctal(uid, 108, 8);
-  writeOctal(gid, 116, 8);
-  writeOctal(0, 124, 12);
-  writeOctal(0, 136, 12);
-  header.write('        ', 148, 'latin1');
-  header.write('5', 156, 'latin1');
-  header.write('ustar\x0000', 257, 'latin1');
-  const sum = header.reduce((total, byte) => total + byte, 0);
-  header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
-  return Buffer.concat([header, Buffer.alloc(1024)]);
 }

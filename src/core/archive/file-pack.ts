@@ -3,14 +3,13 @@ import { hash } from 'node:crypto';
 import { Fault } from '../fault.ts';
 import type { FileRecord } from './manifest.ts';
 import { BLOCK_BYTES, hasValidChecksum, parsePaxRecords, readNumberField, readTextField } from './tar-header.ts';
-import { encodePaxHeader, encodeTarHeader, getTarPadding, MAX_TAR_NAME_BYTES } from './tar-writer.ts';
+import { encodePaxHeader, encodeTarHeader, getTarPadding, MAX_TAR_NAME_BYTES, TAR_END_MARKER } from './tar-writer.ts';
 
 const MIB = 1024 * 1024;
 const AVERAGE_PACK_BYTES = 4 * MIB;
 const FULL_PACK_BYTES = 12 * MIB;
 /** A full pack, followed by a project file of the largest size. */
 export const MAX_PACK_BYTES = 64 * MIB;
-const END_MARKER = Buffer.alloc(2 * BLOCK_BYTES);
 
 export interface PackedFile {
   readonly path: string;
@@ -41,7 +40,7 @@ export class FilePacker {
   /** Returns the last pack, or null if it would be empty. */
   flush(): Buffer | null {
     if (this.#parts.length === 0) return null;
-    const pack = Buffer.concat([...this.#parts, END_MARKER]);
+    const pack = Buffer.concat([...this.#parts, TAR_END_MARKER]);
     this.#parts = [];
     this.#sizeBytes = 0;
     return pack;
@@ -70,8 +69,8 @@ export function unpackFiles(pack: Buffer): readonly PackedFile[] {
 }
 
 function readEntries(pack: Buffer): readonly PackedFile[] {
-  const end = pack.length - END_MARKER.length;
-  if (end < 0 || !pack.subarray(end).equals(END_MARKER)) throw new Error('it has no end marker');
+  const end = pack.length - TAR_END_MARKER.length;
+  if (end < 0 || !pack.subarray(end).equals(TAR_END_MARKER)) throw new Error('it has no end marker');
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   const files: PackedFile[] = [];
   let records: ReadonlyMap<string, Buffer> | null = null;

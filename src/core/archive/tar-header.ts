@@ -4,12 +4,16 @@ import { Fault } from '../fault.ts';
 
 export const BLOCK_BYTES = 512;
 
-export function hasValidChecksum(header: Buffer): boolean {
-  let sum = 8 * 32;
-  for (let position = 0; position < BLOCK_BYTES; position += 1)
-    if (position < 148 || position >= 156) sum += header[position]!;
-  return readNumberField(header, 148, 8) === sum;
+/** The checksum field itself counts as spaces. */
+export function computeTarChecksum(header: Uint8Array): number {
+  let sum = 8 * 0x20;
+  for (let index = 0; index < 148; index++) sum += header[index]!;
+  for (let index = 156; index < BLOCK_BYTES; index++) sum += header[index]!;
+  return sum;
 }
+
+export const hasValidChecksum = (header: Buffer): boolean =>
+  readNumberField(header, 148, 8) === computeTarChecksum(header);
 
 export function readTextField(header: Buffer, position: number, length: number): Buffer {
   const field = header.subarray(position, position + length);

@@ -1,10 +1,13 @@
-// Pins the bytes of the tar archives whose digests are stored or name something: packs, exports and the helper image.
+// Pins the bytes of packs, exports and the helper image, whose digests are stored, and has tar read the other headers.
+import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { expect, it } from 'vitest';
 import { writeEnvelope } from '../../../src/adapters/archive/tar-envelope.ts';
 import { packTar } from '../../../src/adapters/docker/helper/tar-format.ts';
+import { packJobFiles } from '../../../src/adapters/docker/jobs/create-request.ts';
 import { FilePacker } from '../../../src/core/archive/file-pack.ts';
+import { encodeTarHeader } from '../../../src/core/archive/tar-writer.ts';
 
 const sha256 = (...parts: Uint8Array[]) => createHash('sha256').update(Buffer.concat(parts)).digest('hex');
 
@@ -52,4 +55,18 @@ it('keeps the bytes of an archive for a helper container', () => {
       ] as const,
   );
   expect(sha256(packTar(entries))).toBe('536ed8d95498c4f54ea5735b1318da866fce39bb9449af6cfb3a59349fc16b37');
+});
+
+it('writes owners, folders and long paths that tar reads', () => {
+  const path = `${'d'.repeat(150)}/file`;
+  const input = Buffer.concat([
+    encodeTarHeader('data/', 0, '5', 0o2770, { uid: 0o7777777, gid: 999 }),
+    packJobFiles([{ path: `/${path}`, mode: 0o440, uid: 1000, gid: 1001, content: 'größe' }]),
+  ]);
+  const listing = execFileSync('tar', ['-tvf', '-', '--numeric-owner'], { input, encoding: 'utf8' });
+  const rows = listing
+    .trim()
+    .split('\n')
+    .map((line) => line.split(/ +/).toSpliced(3, 2).join(' '));
+  expect(rows).toEqual(['drwxrws--- 2097151/999 0 data/', `-r--r----- 1000/1001 7 ${path}`]);
 });

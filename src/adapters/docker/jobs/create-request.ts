@@ -1,5 +1,6 @@
 // Builds the Engine API request bodies that create a job container and copy files into it.
 import { posix } from 'node:path';
+import { encodeTarHeader, getTarPadding, TAR_END_MARKER } from '../../../core/archive/tar-writer.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { ComposeJson, JobContainerFile, JobContainerSpec } from './container-spec.ts';
 
@@ -55,22 +56,8 @@ export function packJobFiles(files: readonly JobContainerFile[]): Buffer {
     const base = folder === '' ? name : posix.basename(name);
     if (Buffer.byteLength(base) > 100 || Buffer.byteLength(folder) > 155)
       throw new Fault('ENGINE_REFUSED', `cannot copy ${path} into the job container: the path is too long`);
-    const header = Buffer.alloc(512);
-    const writeOctal = (value: number, offset: number, width: number) =>
-      header.write(value.toString(8).padStart(width - 1, '0'), offset, 'latin1');
-    header.write(base, 0, 'utf8');
-    writeOctal(mode & 0o7777, 100, 8);
-    writeOctal(uid, 108, 8);
-    writeOctal(gid, 116, 8);
-    writeOctal(bytes.length, 124, 12);
-    writeOctal(0, 136, 12);
-    header.write('        ', 148, 'latin1');
-    header.write('0', 156, 'latin1');
-    header.write('ustar\x0000', 257, 'latin1');
-    header.write(folder, 345, 'utf8');
-    const sum = header.reduce((total, byte) => total + byte, 0);
-    header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
-    blocks.push(header, bytes, Buffer.alloc((512 - (bytes.length % 512)) % 512));
+    const header = encodeTarHeader(base, bytes.length, '0', mode & 0o7777, { uid, gid, prefix: folder });
+    blocks.push(header, bytes, getTarPadding(bytes.length));
   }
-  return Buffer.concat([...blocks, Buffer.alloc(1024)]);
+  return Buffer.concat([...blocks, TAR_END_MARKER]);
 }
