@@ -1,5 +1,5 @@
 // Tests clones and moves on the simulator, including failures and crashes.
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
 import { liftHolds } from '../../../src/app/stacks/holds.ts';
 import { Fault } from '../../../src/core/fault.ts';
@@ -19,114 +19,28 @@ import {
   planRequestOperation,
 } from '../../../src/operations/requests/request-operation.ts';
 import { listRequestProgress } from '../../../src/operations/requests/request-progress.ts';
-import { runClone } from '../../../src/operations/restore/clone/clone.ts';
-import type { CloneOptions } from '../../../src/operations/restore/clone/clone-options.ts';
-import { type CloneRequest, computeCloneDigest, planClone } from '../../../src/operations/restore/clone/plan-clone.ts';
+import { type CloneRequest, computeCloneDigest } from '../../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
-import type { ClonePlan } from '../../../src/state/records/clone.ts';
 import { getOperationStack } from '../../../src/state/request-subjects.ts';
-import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { pluggedApp } from '../../sim/plugged-app.ts';
-import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
-
-const COMPOSE = `services:
-  web:
-    image: windlass-test/busybox:1
-    environment: { PASSWORD: $PASSWORD }
-    volumes: [data:/data]
-volumes: { data: {} }
-`;
-const HOOKS = `hooks:
-  pre_clone: [{ job: say }]
-  post_clone: [{ job: say }]
-  pre_move: [{ job: say }]
-  post_move: [{ job: say }]
-`;
-const STACK = `apiVersion: windlass/v1
-kind: Stack
-vars: { PASSWORD: "@secret(20,hex)!" }
-`;
-const FILES = {
-  'stacks/shop/compose.yaml': COMPOSE,
-  'stacks/shop/stack.yaml': STACK + HOOKS,
-  'stacks/shop/say.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n',
-};
-
-/** The crash tests use every nth mutating call. */
-const STRIDE = 7;
-const worlds: RestoreWorld[] = [];
-afterEach(() => {
-  for (const world of worlds.splice(0)) world.dispose();
-});
-
-async function deployShop(files: Record<string, string> = FILES) {
-  const world = new RestoreWorld();
-  worlds.push(world);
-  world.secrets.set('stack/shop PASSWORD', 'its secret');
-  world.sim.source.push(files);
-  const first = await world.sim.apply();
-  expect([...first!.failures.values()].map(String)).toEqual([]);
-  world.data.set('shop_data', 'live data');
-  return world;
-}
-
-const archiveOf = async (world: RestoreWorld, data = 'old data') => {
-  const snapshot = await world.ctx.reader.read(await world.sim.source.fetch());
-  const { vars, hooks } = snapshot.fleet.stacks.get('shop')!;
-  const spec = { apiVersion: 'windlass/v1', kind: 'Stack', vars, hooks };
-  return world.archive('shop', { volumes: { data }, secrets: { PASSWORD: 'its secret' }, change: { spec } });
-};
-const tryPlan = (world: RestoreWorld, request: Partial<CloneRequest>) =>
-  world.sim.run(planClone(world.ctx, { kind: 'Clone', stack: 'shop', target: 'shop2', ...request }, never));
-const planned = async (world: RestoreWorld, request: Partial<CloneRequest> = {}): Promise<ClonePlan> => {
-  const result = await tryPlan(world, request);
-  if (result.kind === 'wait') throw new Error(result.why);
-  return result.plan;
-};
-const backups: string[] = [];
-const run = (world: RestoreWorld, plan: ClonePlan, more: Partial<CloneOptions> = {}) =>
-  world.sim.run(
-    runClone(world.ctx, plan, {
-      signal: never,
-      backup: world.backup,
-      id: 'q1',
-      backUpSource: async (stack) => {
-        backups.push(stack);
-        return archiveOf(world, world.data.get('shop_data'));
-      },
-      ...more,
-    }),
-  );
-/** Crashes a clone at the given call, then resumes it in a new process. */
-async function crashAndResume(
-  call: number,
-  files: Record<string, string> = FILES,
-  request: Partial<CloneRequest> = {},
-): Promise<RestoreWorld> {
-  const world = await deployShop(files);
-  const plan = await planned(world, request);
-  const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
-  world.restart(crashing);
-  backups.length = 0;
-  await run(world, plan).catch(() => {});
-  world.restart();
-  await run(world, plan).catch((error) => {
-    throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
-  });
-  expect(backups, `at ${call}`).toEqual(['shop']);
-  return world;
-}
-/** Takes a real backup, as a request does. */
-const realBackup = (world: RestoreWorld) => async (stack: string, move?: string) =>
-  (await backup(world.ctx, stack, { signal: never, ...(move === undefined ? {} : { move }) })).archive;
-const getSourceState = (world: RestoreWorld): string =>
-  world.sim.world.containersOf('shop').find(({ name }) => name === 'shop-web-1')?.state ?? 'gone';
-/** Lists the remaining quiesce and move records. */
-const listQuiesceKeys = (world: RestoreWorld): readonly string[] =>
-  ['quiesced/', 'moving/'].flatMap((prefix) => [...world.sim.deps.store.values(prefix).keys()]);
-const listPhases = (world: RestoreWorld) => world.sim.deps.state.request.clones.get('q1')?.phases;
+import { CrashingProcess, never, type RestoreWorld } from '../../sim/restore-world.ts';
+import {
+  archiveOf,
+  backups,
+  COMPOSE,
+  deployShop,
+  FILES,
+  getSourceState,
+  listPhases,
+  listQuiesceKeys,
+  planned,
+  realBackup,
+  run,
+  STACK,
+  tryPlan,
+} from './clone-fixture.ts';
 
 describe('a clone', () => {
   it('from an archive runs alongside the original with its own secrets', async () => {
@@ -322,23 +236,6 @@ volumes: { data: {} }
     expect(world.secrets.has('stack/shop2 PASSWORD')).toBe(false);
     expect(world.readMount('shop-web-1', '/data')).toBe('live data');
   });
-});
-
-describe('an interrupted clone', () => {
-  it('is completed by the next process, wherever it crashed', async () => {
-    const counting = await deployShop();
-    const process = new CrashingProcess();
-    const plan = await planned(counting);
-    counting.restart(process);
-    await run(counting, plan);
-    for (let call = 2; call <= process.calls; call += STRIDE) {
-      const world = await crashAndResume(call);
-      expect(listPhases(world)).toEqual(['pre_clone', 'post_clone']);
-      expect(world.readMount('shop2-web-1', '/data'), `at ${call}`).toBe('live data');
-      expect(world.readMount('shop-web-1', '/data')).toBe('live data');
-      expect([...world.sim.deps.store.values('hook-run/').keys()]).toEqual([]);
-    }
-  }, 240_000);
 });
 
 describe('a move', () => {
@@ -748,72 +645,6 @@ volumes: { include: [dump] }
     const other = await tryPlan(world, { ...request, node: 'edge-1' });
     expect(other.kind === 'wait' ? other.why : 'planned').toMatch(/move to node edge-1/);
   });
-
-  it.each([
-    ['loses no write of the source, wherever it crashes', false],
-    ['that fails leaves the source running, wherever it crashes', true],
-  ])(
-    '%s',
-    async (_, isFailing) => {
-      // This test is about the data, so the stack has no hooks.
-      const quiet = { ...FILES, 'stacks/shop/stack.yaml': STACK };
-      const failing = (world: RestoreWorld): void => {
-        if (isFailing) world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-      };
-      const counting = await deployShop(quiet);
-      const process = new CrashingProcess();
-      const plan = await planned(counting, request);
-      counting.restart(process);
-      failing(counting);
-      await run(counting, plan, { backUpSource: realBackup(counting) }).catch(() => {});
-      expect(process.calls).toBeGreaterThanOrEqual(40);
-      for (let call = 1; call <= process.calls; call += STRIDE) {
-        const world = await deployShop(quiet);
-        const same = await planned(world, request);
-        const crashing = new CrashingProcess(call, Math.floor(call / STRIDE) % 2 === 0 ? 'before' : 'after');
-        world.restart(crashing);
-        failing(world);
-        await run(world, same, { backUpSource: realBackup(world) }).catch(() => {});
-        const why = `at ${call} (${crashing.callLog.at(-1)})`;
-        world.restart();
-        // Recover as a starting controller does.
-        for (const stack of listQuiescedStacks(world.ctx)) await world.sim.run(unquiesceStack(world.ctx, stack, never));
-        if (getSourceState(world) === 'running') world.data.set('shop_data', 'written since');
-        const failed = await world.sim
-          .run(
-            runClone(world.ctx, same, {
-              signal: never,
-              backup: world.backup,
-              id: 'q1',
-              backUpSource: realBackup(world),
-            }),
-          )
-          .then(
-            () => null,
-            (error: unknown) => error,
-          );
-        expect(listUnfinishedRestores(world.sim.deps), why).toEqual([]);
-        expect(listQuiesceKeys(world), why).toEqual([]);
-        const { store } = world.sim.deps;
-        if (failed !== null || store.applied('shop2') === null) {
-          expect(isFailing ? '' : String(failed), why).toBe('');
-          expect(getSourceState(world), why).toBe('running');
-          expect(store.holds('shop'), why).toEqual([]);
-          expect(world.sim.world.containersOf('shop2'), why).toEqual([]);
-        } else {
-          expect(world.readMount('shop2-web-1', '/data'), why).toBe(world.data.get('shop_data'));
-          expect(world.sim.world.containersOf('shop'), why).toEqual([]);
-          expect(
-            store.holds('shop').map((hold) => hold.reason),
-            why,
-          ).toEqual([expect.stringMatching(/moved to shop2: /)]);
-        }
-        worlds.splice(worlds.indexOf(world), 1);
-        world.dispose();
-      }
-    },
-    240_000,
-  );
 });
 
 describe('data that is not archived', () => {

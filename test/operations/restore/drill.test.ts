@@ -1,7 +1,4 @@
-// Tests on the simulator that drills never affect live stacks and leave nothing behind, even after a crash.
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { formatLogEntry } from '../../../src/core/status/log-entry.ts';
@@ -13,75 +10,8 @@ import {
 } from '../../../src/operations/restore/drill/drill.ts';
 import { getDrillStatus } from '../../../src/operations/restore/drill/drill-schedule.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
-import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
-import { pluggedApp, uses } from '../../sim/plugged-app.ts';
-import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
-
-const HEAD = 'apiVersion: windlass/v1\n';
-/** A fixed container name and a published port, which would conflict if the drill kept them. */
-const conflictingSettings = (name: string): string =>
-  `    container_name: the-${name}\n    ports: ["127.0.0.1:${name.length}080:80"]\n`;
-const JOB = `${HEAD}kind: Job\nservice: api\nscript: echo hi\n`;
-const FILES: Record<string, string> = {
-  ...pluggedApp('pg', { service: conflictingSettings('pg') }),
-  ...pluggedApp('api', {
-    more: 'plugs: { db: { interface: it } }\nhooks: { test: [{ job: look }] }\n',
-    environment: uses('db'),
-    service: conflictingSettings('api'),
-  }),
-  'apps/api/look.job.yaml': JOB,
-  'stacks/pg.yaml': `${HEAD}kind: Stack\napp: pg\n`,
-  'stacks/api.yaml': `${HEAD}kind: Stack\napp: api\nintegrate: { db: pg }\nbackup: { keep: { last: 1 }, drill: { schedule: "0 5 * * *" } }\n`,
-};
-
-const worlds: RestoreWorld[] = [];
-afterEach(() => {
-  for (const world of worlds.splice(0)) world.dispose();
-});
-
-/** Deploys and archives the stacks, then changes their data and secrets. */
-async function deployShop(files = FILES, stacks = ['pg', 'api']) {
-  const world = new RestoreWorld();
-  worlds.push(world);
-  world.sim.source.push(files);
-  const first = await world.sim.apply();
-  expect([...first!.failures.values()].map(String)).toEqual([]);
-  const archiveIds: Record<string, string> = {};
-  for (const stack of stacks) {
-    const secret = world.secrets.get(`stack/${stack} secret`)!;
-    archiveIds[stack] = await world.archive(stack, { volumes: { data: `old ${stack}` }, secrets: { secret } });
-  }
-  for (const stack of ['pg', 'api']) {
-    world.secrets.set(`stack/${stack} secret`, `new ${stack}`);
-    world.data.set(`${stack}_data`, `new ${stack}`);
-  }
-  const second = await world.sim.apply();
-  expect([...second!.failures.values()].map(String)).toEqual([]);
-  return { world, archiveIds };
-}
-
-const IGNORED_KEYS = /^(?:archive-drilled|last-drill|last-verified|drill-schedule|memory|salt)\b/;
-/** Captures the engine, vault, folders and stored state, except for drill results. */
-function captureState(world: RestoreWorld) {
-  const { engine } = world.sim.world;
-  const { store } = world.sim.deps;
-  return {
-    containers: [...engine.containers.values()].map((container) => JSON.stringify(container)).sort(),
-    volumes: [...engine.volumes.keys()].sort(),
-    networks: [...engine.networks.keys()].sort(),
-    data: Object.fromEntries([...world.data].sort()),
-    secrets: Object.fromEntries([...world.secrets].sort()),
-    folders: readdirSync(join(world.sim.dir, 'stacks')).sort(),
-    applied: store.allApplied(),
-    holds: [...store.allHolds()].filter(([, list]) => list.length > 0),
-    values: [...store.values('').entries()]
-      .filter(([key]) => !IGNORED_KEYS.test(key))
-      .sort(([a], [b]) => (a < b ? -1 : 1)),
-  };
-}
-
-const run = (world: RestoreWorld, note: (line: string) => void = () => {}) =>
-  world.sim.run(drill(world.ctx, 'api', { signal: never, note }));
+import { faultOf, never } from '../../sim/restore-world.ts';
+import { captureState, deployShop, FILES, JOB, run } from './drill-fixture.ts';
 
 describe('a drill', () => {
   it('restores a stack and its provider in isolation, runs the test hooks and cleans up', async () => {
@@ -186,36 +116,6 @@ describe('a drill', () => {
 });
 
 describe('an interrupted drill', () => {
-  it('is cleaned up by the next process without affecting live stacks', async () => {
-    const counting = await deployShop();
-    const process = new CrashingProcess();
-    counting.world.restart(process);
-    await run(counting.world);
-    const points = process.calls;
-    expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += 7) {
-      const { world } = await deployShop();
-      const before = captureState(world);
-      const crashing = new CrashingProcess(call, Math.floor(call / 7) % 2 === 0 ? 'before' : 'after');
-      world.restart(crashing);
-      await run(world).then(
-        () => {},
-        () => {},
-      );
-      world.restart();
-      const label = `at ${call} (${crashing.callLog.at(-1)})`;
-      // A starting controller must resume neither the drill's restores nor its hooks.
-      abandonInterruptedDrills(world.sim.deps);
-      expect(listUnfinishedRestores(world.sim.deps), label).toEqual([]);
-      await world.sim.run(cleanUpInterruptedDrills(world.ctx, never));
-      expect(captureState(world), label).toEqual(before);
-      expect(existsSync(join(world.sim.dir, 'stacks', 'api-drill')), label).toBe(false);
-      if (call % 4 === 0) expect((await run(world)).outcome, label).toBe('verified');
-      worlds.splice(worlds.indexOf(world), 1);
-      world.dispose();
-    }
-  }, 240_000);
-
   it('is not confused with a running drill when a controller starts', async () => {
     const { world } = await deployShop();
     const swept: unknown[] = [];

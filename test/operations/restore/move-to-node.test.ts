@@ -1,149 +1,17 @@
 // Tests moves, clones and recoveries between nodes on the simulator. Only one copy may ever write, and no write is lost.
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
-import type { Request } from '../../../src/core/spec/kinds/request.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
 import {
   findReplacement,
   listReplacements,
-  stopReachableCopies,
   stopReplacedCopies,
 } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
-import { executeRequestOperation, planRequestOperation } from '../../../src/operations/requests/request-operation.ts';
 import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
-import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
-import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
-import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
-
-const COMPOSE = `services:
-  db:
-    image: windlass-test/busybox:1
-    restart: always
-    environment: { PASSWORD: $PASSWORD }
-    healthcheck: { test: [CMD, "true"] }
-    volumes: [data:/data]
-volumes: { data: {} }
-`;
-const STACK = `apiVersion: windlass/v1
-kind: Stack
-vars: { PASSWORD: "@secret(20,hex)!" }
-backup: { schedule: "0 3 * * *" }
-`;
-const declare = (node: string, compose = COMPOSE) => ({
-  'stacks/shop/compose.yaml': compose,
-  'stacks/shop/stack.yaml': `${STACK}node: ${node}\n`,
-});
-const NODES = ['a', 'b'] as const;
-/** `WINDLASS_TEST_EVERY_CRASH=1` interrupts the move at every engine call and state write. */
-const STRIDE = process.env['WINDLASS_TEST_EVERY_CRASH'] ? 1 : 23;
-/** `WINDLASS_TEST_CRASH_OFFSET`, from 0 to 22, selects another sample of the points. */
-const OFFSET = Number(process.env['WINDLASS_TEST_CRASH_OFFSET'] ?? 0);
-
-const fleets: Fleet[] = [];
-afterEach(() => {
-  for (const { world } of fleets.splice(0)) world.dispose();
-});
-
-/** Two nodes, and a client that writes a row to any running copy before every engine call and state write. */
-class Fleet {
-  readonly world = new RestoreWorld();
-  readonly rows: string[] = [];
-  mostWriters = 0;
-
-  static async deploy(): Promise<Fleet> {
-    const fleet = new Fleet();
-    fleets.push(fleet);
-    const { world } = fleet;
-    for (const node of NODES) world.addNode(node);
-    await fleet.push(declare('a'));
-    const outcome = await world.sim.apply();
-    expect([...outcome!.failures.values()].map(String)).toEqual([]);
-    fleet.write();
-    return fleet;
-  }
-
-  async push(files: Record<string, string>): Promise<void> {
-    const { sim, ctx } = this.world;
-    sim.source.push(files);
-    await sim.run(acceptRevision(ctx.deps, await sim.source.fetch()));
-  }
-
-  engine = (node: string) => this.world.node(node).world;
-  listRunning = () =>
-    NODES.filter((node) =>
-      this.engine(node)
-        .containersOf('shop')
-        .some(({ state }) => state === 'running'),
-    );
-  readRows = (node: string) => this.world.readMount('shop-db-1', '/data', node).split(' ').filter(Boolean);
-
-  write(): void {
-    const running = this.listRunning();
-    this.mostWriters = Math.max(this.mostWriters, running.length);
-    for (const node of running) {
-      const { data } = this.world.node(node);
-      const [mount] = this.engine(node).containersOf('shop')[0]!.spec.mounts;
-      this.rows.push(`${node}${this.rows.length}`);
-      data.set(mount!.name, `${data.get(mount!.name) ?? ''} ${this.rows.at(-1)}`);
-    }
-  }
-
-  /** As at boot, the engine starts every container with `restart: always`, even a stopped one. */
-  reboot(node: string): void {
-    for (const { id, state, resources } of this.engine(node).containersOf('shop'))
-      if (state === 'exited' && resources.restart === 'always') this.engine(node).start(id);
-    this.write();
-  }
-
-  tryPlan(request: Record<string, unknown>) {
-    const full = { apiVersion: 'windlass/v1', reason: 'test', expires: '2100-01-01T00:00:00Z', ...request };
-    return this.world.sim.run(planRequestOperation(this.world.ctx, full as Request, never));
-  }
-
-  async plan(request: Record<string, unknown> = MOVE): Promise<RequestOperation> {
-    const result = await this.tryPlan(request);
-    if (result.kind === 'wait') throw new Error(result.why);
-    return result.work;
-  }
-
-  /** Runs or resumes the request in a new process. */
-  run(work: RequestOperation, process = new CrashingProcess(), onCall: (call: number) => void = () => {}, id = 'q1') {
-    process.onMutation = () => {
-      this.write();
-      onCall(process.calls);
-    };
-    this.world.restart(process);
-    return this.world.sim.run(executeRequestOperation(this.world.ctx, id, work, { signal: never }));
-  }
-
-  expectOnlyOn(node: string, context = ''): void {
-    expect({ context, running: this.listRunning(), writers: this.mostWriters, rows: this.readRows(node) }).toEqual({
-      context,
-      running: [node],
-      writers: 1,
-      rows: this.rows,
-    });
-  }
-}
-
-const MOVE = { kind: 'Move', stack: 'shop@a', node: 'b' };
-
-async function listInterruptionPoints(prepare: (fleet: Fleet) => void): Promise<readonly number[]> {
-  const fleet = await Fleet.deploy();
-  prepare(fleet);
-  const counting = new CrashingProcess();
-  await fleet.run(await fleet.plan(), counting).catch(() => {});
-  return samplePoints(counting);
-}
-
-const samplePoints = ({ callLog }: CrashingProcess): readonly number[] =>
-  STRIDE === 1
-    ? callLog.map((_, index) => index + 1)
-    : crashPoints(callLog).filter((_, index) => index % STRIDE === OFFSET);
-
-const breakTarget = (fleet: Fleet): void => fleet.engine('b').setBehaviour('shop/db', { kind: 'unhealthy' });
+import { faultOf, never } from '../../sim/restore-world.ts';
+import { backUp, breakTarget, COMPOSE, declare, Fleet, loseNode, MOVE, STACK } from './move-to-node-fixture.ts';
 
 describe('a move to another node', () => {
   it('brings the data, secrets and schedule, and keeps the old copy down until git follows', async () => {
@@ -268,46 +136,6 @@ describe('a move to another node', () => {
     fleet.reboot('a');
     fleet.expectOnlyOn('a');
   });
-
-  describe.each([
-    ['succeeds', () => {}, 'b'],
-    ['fails late', breakTarget, 'a'],
-  ] as const)('that %s', (_, prepare, survivor) => {
-    const finish = async (fleet: Fleet, work: RequestOperation, context: string): Promise<void> => {
-      for (const node of NODES) fleet.reboot(node);
-      const outcome = await fleet.run(work).then(
-        () => 'b',
-        () => 'a',
-      );
-      expect(outcome, context).toBe(survivor);
-      fleet.expectOnlyOn(survivor, context);
-    };
-
-    it('survives a kill and a reboot of both hosts at any point', { timeout: 600_000 }, async () => {
-      for (const call of await listInterruptionPoints(prepare)) {
-        const fleet = await Fleet.deploy();
-        prepare(fleet);
-        const work = await fleet.plan();
-        const crashing = new CrashingProcess(call, call % 2 === 0 ? 'before' : 'after');
-        await fleet.run(work, crashing).catch(() => {});
-        await finish(fleet, work, `kill at ${call} ${crashing.callLog.at(-1)}`);
-      }
-    });
-
-    it('waits out an outage of both nodes at any point', { timeout: 600_000 }, async () => {
-      for (const call of await listInterruptionPoints(prepare)) {
-        const fleet = await Fleet.deploy();
-        prepare(fleet);
-        const work = await fleet.plan();
-        const cut = (now: number): void => {
-          if (now === call) for (const node of NODES) fleet.engine(node).setReachable(false);
-        };
-        await fleet.run(work, undefined, cut).catch(() => {});
-        for (const node of NODES) fleet.engine(node).setReachable(true);
-        await finish(fleet, work, `cut at ${call}`);
-      }
-    });
-  });
 });
 
 describe('a clone on another node', () => {
@@ -322,9 +150,6 @@ describe('a clone on another node', () => {
 });
 
 describe('a restore onto another node', () => {
-  const backUp = async ({ world }: Fleet) =>
-    (await world.sim.run(backup(world.ctx, 'shop@a', { signal: never }))).archive;
-
   it('starts a copy, and never replaces a stack that the request does not name', async () => {
     const fleet = await Fleet.deploy();
     const request = { kind: 'Restore', stack: 'shop@a', node: 'b', archive: await backUp(fleet) };
@@ -347,13 +172,6 @@ describe('a restore onto another node', () => {
 });
 
 describe('a recovery onto another node', () => {
-  async function loseNode() {
-    const fleet = await Fleet.deploy();
-    const { archive } = await fleet.world.sim.run(backup(fleet.world.ctx, 'shop@a', { signal: never }));
-    fleet.engine('a').setReachable(false);
-    return { fleet, work: await fleet.plan({ kind: 'Recover', stacks: ['shop@a'], archive, node: 'b' }) };
-  }
-
   it('replaces a dead node, and stops the old copy for good when it returns', async () => {
     const { fleet, work } = await loseNode();
     await fleet.run(work);
@@ -387,26 +205,6 @@ describe('a recovery onto another node', () => {
     await fleet.run(await fleet.plan({ kind: 'Recover', stacks, archive, moreArchives, node: 'local' }));
     expect([fleet.readRows('local'), world.readMount('wiki-db-1', '/data')]).toEqual([['a0'], 'pages']);
     expect(Object.fromEntries(listReplacements(world.ctx.deps))).toEqual({ 'shop@a': 'shop', 'wiki@a': 'wiki' });
-  });
-
-  it('survives a kill at any point, after which the old node returns', { timeout: 600_000 }, async () => {
-    const counting = new CrashingProcess();
-    const first = await loseNode();
-    await first.fleet.run(first.work, counting);
-    for (const call of samplePoints(counting)) {
-      const { fleet, work } = await loseNode();
-      const crashing = new CrashingProcess(call, call % 2 === 0 ? 'before' : 'after');
-      await fleet.run(work, crashing).catch(() => {});
-      fleet.engine('a').setReachable(true);
-      await fleet.run(work);
-      // The controller does this with each observation of the node.
-      await fleet.world.sim.run(stopReachableCopies(fleet.world.ctx, never));
-      fleet.reboot('a');
-      expect(
-        [fleet.listRunning(), fleet.readRows('b')[0], findReplacement(fleet.world.ctx.deps, 'shop@a')],
-        `kill at ${call} ${crashing.callLog.at(-1)}`,
-      ).toEqual([['b'], 'a0', 'shop@b']);
-    }
   });
 
   it('leaves the old copy in charge if the recovery fails', async () => {

@@ -2,7 +2,7 @@
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type EmbeddedVault, openVault } from '../../../src/adapters/vault/embedded.ts';
 import { openAgeIdentity } from '../../../src/adapters/vault/identity.ts';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
@@ -16,91 +16,25 @@ import {
   listOperationLeases,
   planRequestOperation,
 } from '../../../src/operations/requests/request-operation.ts';
-import {
-  computeRecoverDigest,
-  planRecover,
-  type RecoverRequest,
-} from '../../../src/operations/restore/recover/plan-recover.ts';
+import { computeRecoverDigest } from '../../../src/operations/restore/recover/plan-recover.ts';
 import { recover } from '../../../src/operations/restore/recover/recover.ts';
 import type { RecoverPlan } from '../../../src/state/records/recover.ts';
 import { getOperationStack, listRecoverSteps } from '../../../src/state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
-import { pluggedApp, uses } from '../../sim/plugged-app.ts';
+import { pluggedApp } from '../../sim/plugged-app.ts';
 import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import {
+  APPS,
+  container,
+  deployShop,
+  listHoldReasons,
+  planned,
+  run,
+  STACKS,
+  service,
+  worlds,
+} from './recover-fixture.ts';
 
-const APPS: Record<string, string> = {
-  ...pluggedApp('pg'),
-  ...pluggedApp('api', { more: 'plugs: { db: { interface: it } }\n', environment: uses('db') }),
-  ...pluggedApp('site', { more: 'plugs: { backend: { interface: it, optional: true } }\n', environment: ', A: b' }),
-  'stacks/pg.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\ngroup: shop\n',
-  'stacks/api.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: api\ngroup: shop\nintegrate: { db: pg }\n',
-  'stacks/site.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: site\ngroup: shop\nintegrate: { backend: api }\n',
-  'stacks/mail.yaml': 'apiVersion: windlass/v1\nkind: Stack\napp: pg\ngroup: shop\n',
-};
-const STACKS = ['pg', 'api', 'site', 'mail'];
-const service = (stack: string): string => (stack.startsWith('mail') ? 'pg' : stack.replace(/\d$/, ''));
-const container = (stack: string): string => `${stack}-${service(stack)}-1`;
-
-const worlds: RestoreWorld[] = [];
-afterEach(() => {
-  for (const world of worlds.splice(0)) world.dispose();
-});
-
-/** Deploys and archives the group, then changes its data and secrets. */
-async function deployShop(
-  files: Record<string, string> = APPS,
-  stacks = STACKS,
-  specs: Record<string, Record<string, unknown>> = {},
-) {
-  const world = new RestoreWorld();
-  worlds.push(world);
-  world.sim.source.push(files);
-  const first = await world.sim.apply();
-  expect([...first!.failures.values()].map(String)).toEqual([]);
-  const members: { stack: string; archive: string }[] = [];
-  const old: Record<string, string> = {};
-  for (const stack of stacks) {
-    const secret = world.secrets.get(`stack/${stack} secret`)!;
-    old[stack] = secret;
-    members.push({
-      stack,
-      archive: await world.archive(stack, {
-        volumes: { data: `old ${stack}` },
-        secrets: { secret },
-        ...(specs[stack] ? { change: { spec: specs[stack] } } : {}),
-      }),
-    });
-  }
-  const edges = [
-    { consumer: 'api', plug: 'db', provider: 'pg' },
-    { consumer: 'site', plug: 'backend', provider: 'api' },
-  ];
-  const { bytes } = encodeGroup({
-    format: 'windlass-group',
-    version: 1,
-    madeAtMs: world.sim.clock.nowMs(),
-    group: 'shop',
-    members,
-    edges: edges.filter((edge) => stacks.includes(edge.consumer)),
-    windlass: '0.0.0',
-  });
-  const archive = await world.archives.putManifest(bytes, 'signed\n');
-  for (const stack of stacks) {
-    world.secrets.set(`stack/${stack} secret`, `new ${stack}`);
-    world.data.set(`${stack}_data`, `new ${stack}`);
-  }
-  const second = await world.sim.apply();
-  expect([...second!.failures.values()].map(String)).toEqual([]);
-  return { world, archive, old, members };
-}
-
-const planned = async (world: RestoreWorld, request: Partial<RecoverRequest> & { archive: string }) => {
-  const result = await world.sim.run(planRecover(world.ctx, { stacks: STACKS, ...request }, never));
-  if (result.kind === 'wait') throw new Error(result.why);
-  return result.plan;
-};
-const run = (world: RestoreWorld, plan: RecoverPlan, signal = never) =>
-  world.sim.run(recover(world.ctx, plan, { signal, backup: world.backup, id: 'q1' }));
 const environmentOf = async (world: RestoreWorld, stack: string): Promise<Record<string, string>> => {
   const subject = await world.sim.run(loadDeployedSubject(world.ctx, world.sim.deps.store.applied(stack)!, never));
   return JSON.parse((await subject.resolved.model(never)).text).services[service(stack)].environment;
@@ -112,8 +46,6 @@ const statesOf = (world: RestoreWorld) =>
       state,
     ]),
   );
-const listHoldReasons = (world: RestoreWorld, stack: string) =>
-  world.sim.deps.store.holds(stack).map((hold) => hold.reason);
 
 describe('a recovery', () => {
   it('checks free space for all stacks together', async () => {
@@ -532,35 +464,4 @@ describe('an interrupted recovery', () => {
     expect(world.sim.deps.state.request.restores.get('q1-api')?.phase).toBe('failed');
     expect(world.sim.deps.state.request.restores.get('q1-api-2')?.phase).toBe('done');
   });
-
-  const TWO = ['pg', 'api'];
-  it('is completed after a crash without restoring any stack twice', async () => {
-    const counting = await deployShop(APPS, TWO);
-    const process = new CrashingProcess();
-    const plan = await planned(counting.world, { archive: counting.archive, stacks: TWO });
-    counting.world.restart(process);
-    await run(counting.world, plan);
-    const points = process.calls;
-    expect(points).toBeGreaterThanOrEqual(60);
-    for (let call = 1; call <= points; call += 11) {
-      const { world, archive } = await deployShop(APPS, TWO);
-      const again = await planned(world, { archive, stacks: TWO });
-      const crashing = new CrashingProcess(call, Math.floor(call / 11) % 2 === 0 ? 'before' : 'after');
-      world.restart(crashing);
-      await run(world, again).then(
-        () => {},
-        () => {},
-      );
-      world.restart();
-      await run(world, again).catch((error) => {
-        throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
-      });
-      expect(listUnfinishedRestores(world.sim.deps)).toEqual([]);
-      for (const stack of TWO) {
-        expect(world.readMount(container(stack), '/data'), `at ${call}`).toBe(`old ${stack}`);
-        expect(world.sim.world.engine.volumes.has(`${stack}_data_g2`)).toBe(false);
-        expect(listHoldReasons(world, stack)).toEqual([expect.stringMatching(/^restored from archive/)]);
-      }
-    }
-  }, 120_000);
 });

@@ -2,7 +2,7 @@
 
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { readManifest } from '../../../src/core/archive/manifest.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { LoadedStack } from '../../../src/core/spec/loaded.ts';
@@ -20,95 +20,23 @@ import { restore, resumeRestore } from '../../../src/operations/restore/restore.
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
 import { putRetainedData } from '../../../src/state/data-generations.ts';
-import type { RestorePlan, RestoreRequest } from '../../../src/state/records/restore-plan.ts';
-import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
-import { CrashingProcess, crashPoints, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
+import {
+  COMPOSE,
+  DOUBLE,
+  deployShop,
+  expectRestored,
+  expectUnchanged,
+  getImage,
+  planned,
+  run,
+  STACK,
+  volumes,
+  worlds,
+} from './restore-fixture.ts';
 
-const COMPOSE = `services:
-  web:
-    image: windlass-test/busybox:1
-    environment: { PASSWORD: $PASSWORD }
-    volumes: [data:/data, ./conf:/conf, cache:/cache]
-volumes:
-  data: {}
-  cache: {}
-`;
-const STACK = `apiVersion: windlass/v1
-kind: Stack
-vars: { PASSWORD: "@secret!" }
-hooks:
-${['install', 'update', 'restore'].map((operation) => `  pre_${operation}: [{ job: say }]\n  post_${operation}: [{ job: say }]\n`).join('')}  post_deployed: [{ job: say }]
-`;
-const QUIET_STACK = STACK.replace(/^ {2}(?:pre|post)_(?:install|update).*\n/gm, '');
-const JOB = 'apiVersion: windlass/v1\nkind: Job\nservice: web\nscript: echo hi\n';
-const FILES = {
-  'stacks/shop/compose.yaml': COMPOSE,
-  'stacks/shop/stack.yaml': STACK,
-  'stacks/shop/say.job.yaml': JOB,
-};
-
-const worlds: RestoreWorld[] = [];
-afterEach(() => {
-  for (const world of worlds.splice(0)) world.dispose();
-});
-
-/** Deploys and archives the stack, then changes its image, data and secret. */
-async function deployShop(
-  change: Parameters<RestoreWorld['archive']>[1]['change'] = {},
-  stack = STACK,
-): Promise<{ world: RestoreWorld; archive: string }> {
-  const world = new RestoreWorld();
-  worlds.push(world);
-  world.secrets.set('stack/shop PASSWORD', 'old secret');
-  world.sim.source.push({ ...FILES, 'stacks/shop/stack.yaml': stack });
-  const first = await world.sim.apply();
-  expect([...first!.failures.values()].map(String)).toEqual([]);
-  const archive = await world.archive('shop', {
-    volumes: { data: 'old data' },
-    left: ['cache'],
-    folders: { 'stacks/shop/conf': 'old conf' },
-    secrets: { PASSWORD: 'old secret' },
-    ...(change ? { change } : {}),
-  });
-  world.secrets.set('stack/shop PASSWORD', 'new secret');
-  world.sim.source.push({ 'stacks/shop/compose.yaml': COMPOSE.replace('busybox:1', 'web:1') });
-  const second = await world.sim.apply();
-  expect([...second!.failures.values()].map(String)).toEqual([]);
-  world.data.set('shop_data', 'new data');
-  world.data.set('shop_cache', 'cache');
-  mkdirSync(join(world.sim.dir, 'stacks/shop/tree/stacks/shop/conf'), { recursive: true });
-  return { world, archive };
-}
-
-const planned = async (world: RestoreWorld, request: Partial<RestoreRequest> & { archive: string }) => {
-  const result = await world.sim.run(planRestore(world.ctx, { stack: 'shop', ...request }, never));
-  if (result.kind === 'wait') throw new Error(result.why);
-  return result.plan;
-};
-const run = (world: RestoreWorld, plan: RestorePlan, id = 'r1') =>
-  world.sim.run(restore(world.ctx, plan, { signal: never, backup: world.backup, id }));
-const getImage = (world: RestoreWorld, container: string): string => world.sim.world.container(container).spec.image;
 const hooks = (world: RestoreWorld, stack = 'shop') =>
   world.sim.deps.store.runs({ stack, limit: 1 })[0]?.hooks?.map((hook) => hook.phase);
-const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
-
-function expectRestored(world: RestoreWorld, cache = 'cache'): void {
-  expect(world.readMount('shop-web-1', '/data')).toBe('old data');
-  expect(world.readMount('shop-web-1', '/conf')).toBe('old conf');
-  expect(world.readMount('shop-web-1', '/cache')).toBe(cache);
-  expect(world.data.get(cache === '' ? 'shop_cache_before_g1' : 'shop_cache')).toBe('cache');
-  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/busybox:1');
-  expect(world.secrets.get('stack/shop PASSWORD')).toBe('old secret');
-  expect(world.data.get('shop_data_before_g1')).toBe('new data');
-}
-function expectUnchanged(world: RestoreWorld): void {
-  expect(world.readMount('shop-web-1', '/data')).toBe('new data');
-  expect(world.readMount('shop-web-1', '/conf')).toBe('');
-  expect(getImage(world, 'shop-web-1')).toBe('windlass-test/web:1');
-  expect(world.secrets.get('stack/shop PASSWORD')).toBe('new secret');
-  expect(volumes(world)).toEqual(['shop_cache', 'shop_data']);
-  expect(world.sim.deps.state.stack.generations.get('shop')).toBeNull();
-}
 
 describe('a fleet secret in a restore', () => {
   /** Archives a stack while the fleet secret has the value `old`. */
@@ -877,8 +805,6 @@ describe('an archive with unlisted or unmounted payloads', () => {
   });
 });
 
-const DOUBLE = { boot: { kind: 'double' as const, why: 'its jobs rebuild data' }, restoreJobs: ['say'] };
-
 describe('a restore with two boots', () => {
   it('runs its jobs in an isolated first boot and then removes that stack', async () => {
     const { world, archive } = await deployShop(DOUBLE);
@@ -905,89 +831,4 @@ describe('a restore with two boots', () => {
     expect(world.sim.world.container('shop-web-1').id).toBe(before);
     expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
   });
-});
-
-/** The number of crash points for each kind of restore. */
-const POINTS = 42;
-describe('a crash', async () => {
-  for (const [name, change] of [
-    ['one boot', {}],
-    ['two boots', DOUBLE],
-  ] as const) {
-    it(`at any point of a restore with ${name} ends with entirely old or entirely new data`, async () => {
-      const counting = await deployShop(change, QUIET_STACK);
-      const process = new CrashingProcess();
-      const plan = await planned(counting.world, { archive: counting.archive });
-      counting.world.restart(process);
-      await run(counting.world, plan);
-      const all = crashPoints(process.callLog);
-      expect(all.length).toBeGreaterThanOrEqual(POINTS);
-      // Spread the points evenly, and alternate between crashing before and after the call.
-      const points = Array.from({ length: POINTS }, (_, index) => all[Math.floor((index * all.length) / POINTS)]!);
-      for (const [index, call] of points.entries()) {
-        const { world, archive } = await deployShop(change, QUIET_STACK);
-        const again = await planned(world, { archive });
-        const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
-        world.restart(crashing);
-        await run(world, again).then(
-          () => {},
-          () => {},
-        );
-        world.restart();
-        for (const { id } of listUnfinishedRestores(world.sim.deps))
-          await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch((error) => {
-            throw new Error(`at ${call} (${crashing.callLog.at(-1)}): ${error}`, { cause: error });
-          });
-        const record = world.sim.deps.state.request.restores.get('r1');
-        try {
-          if (record) {
-            expect(record.phase).toBe('done');
-            expectRestored(world, 'boot' in change ? '' : 'cache');
-          } else expectUnchanged(world);
-          expect(world.sim.world.containersOf('shop-boot1')).toEqual([]);
-          expect(world.sim.deps.store.attempt('shop')).toBeNull();
-        } catch (error) {
-          throw new Error(`at ${call} of ${process.calls} (${crashing.callLog.at(-1)})`, { cause: error });
-        }
-        worlds.splice(worlds.indexOf(world), 1);
-        world.dispose();
-      }
-    }, 600_000);
-  }
-
-  it('during a rollback never mixes old and new data', async () => {
-    const failing = async (crashing: CrashingProcess) => {
-      const { world, archive } = await deployShop({}, QUIET_STACK);
-      const plan = await planned(world, { archive });
-      world.restart(crashing);
-      world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-      await run(world, plan).catch(() => {});
-      return world;
-    };
-    const counting = new CrashingProcess();
-    await failing(counting);
-    const from = counting.callLog.indexOf('runtime.up') + 1;
-    expect(from).toBeGreaterThan(20);
-    const points = crashPoints(counting.callLog).filter((call) => call >= from);
-    for (const [index, call] of points.entries()) {
-      const crashing = new CrashingProcess(call, index % 2 === 0 ? 'before' : 'after');
-      const world = await failing(crashing);
-      world.restart();
-      for (const { id } of listUnfinishedRestores(world.sim.deps))
-        await world.sim.run(resumeRestore(world.ctx, id, { signal: never, backup: world.backup })).catch(() => {});
-      const record = world.sim.deps.state.request.restores.get('r1');
-      try {
-        // If the crash came before the failure was recorded, the resumed restore continues.
-        if (record?.phase === 'done') expectRestored(world);
-        else {
-          expect(record?.phase).toBe('failed');
-          expectUnchanged(world);
-        }
-      } catch (error) {
-        throw new Error(`at ${call} (${crashing.callLog.at(-1)})`, { cause: error });
-      }
-      worlds.splice(worlds.indexOf(world), 1);
-      world.dispose();
-    }
-  }, 600_000);
 });

@@ -1,120 +1,36 @@
 // Tests on the simulator that a restore puts the data under its declared names, and that no container sees a mixture.
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { withLeases } from '../../../src/operations/guards/with-leases.ts';
 import { planPurge } from '../../../src/operations/requests/purge.ts';
-import { planRestore } from '../../../src/operations/restore/plan/plan-restore.ts';
-import { restore, resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
-import type { RestorePlan, RestoreRequest } from '../../../src/state/records/restore-plan.ts';
-import { CrashingProcess, faultOf, never, RestoreWorld } from '../../sim/restore-world.ts';
-import type { SimDataMover } from '../../sim/sim-data-mover.ts';
-
-const SHOP = `services:
-  web:
-    image: windlass-test/busybox:1
-    restart: always
-    volumes: [data:/data, ./conf:/conf, ./conf/media:/media]
-volumes:
-  data: {}
-`;
-const READER = `services:
-  app: { image: "windlass-test/busybox:1", restart: always, volumes: ["data:/data"] }
-volumes:
-  data: { external: true, name: shop_data }
-`;
-const OLD = ['damaged data', 'damaged conf', 'media'];
-const NEW = ['archived data', 'archived conf', 'media'];
-
-const worlds: RestoreWorld[] = [];
-afterEach(() => {
-  for (const world of worlds.splice(0)) world.dispose();
-});
-
-const folderFile = (world: RestoreWorld, folder: string): string =>
-  join(world.sim.dir, 'stacks/shop/tree/stacks/shop', folder, 'content');
-const readFile = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
-const readDeclared = (world: RestoreWorld) => [
-  world.data.get('shop_data') ?? '',
-  readFile(folderFile(world, 'conf')),
-  readFile(folderFile(world, 'conf/media')),
-];
-const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
-const listUsers = (world: RestoreWorld) =>
-  [...world.sim.world.engine.containers.values()]
-    .filter(({ spec }) => spec.mounts.some(({ name }) => name === 'shop_data'))
-    .map(({ name, state, resources }) => `${name} ${state} ${resources.restart}`)
-    .sort();
-const RUNNING = ['by-hand running on-failure:3', 'reader-app-1 running always', 'shop-web-1 running always'];
-
-function addUnmanaged(world: RestoreWorld, name: string, spec: { autoRemove?: true; volume?: string } = {}): void {
-  const { engine } = world.sim.world;
-  const web = world.sim.world.container('shop-web-1');
-  const mounts = [{ kind: 'volume', name: spec.volume ?? 'shop_data', source: '', destination: '/data' }];
-  const resources = { ...web.resources, restart: 'on-failure:3' };
-  engine.start(engine.create({ ...web.spec, name, labels: {}, networks: [], mounts, resources, ...spec }));
-}
-
-async function apply(world: RestoreWorld, files: Record<string, string>): Promise<void> {
-  world.sim.source.push(files);
-  expect([...((await world.sim.apply())?.failures.values() ?? [])].map(String)).toEqual([]);
-}
-
-async function deployShop(method: SimDataMover['method'] = 'rename', { compose = SHOP, isShared = true } = {}) {
-  const world = new RestoreWorld();
-  worlds.push(world);
-  world.mover.method = method;
-  await apply(world, { 'stacks/shop/compose.yaml': compose });
-  if (isShared) {
-    await apply(world, { 'stacks/reader/compose.yaml': READER });
-    addUnmanaged(world, 'by-hand');
-  }
-  const archive = await world.archive('shop', {
-    volumes: { data: 'archived data' },
-    folders: { 'stacks/shop/conf': 'archived conf' },
-  });
-  world.data.set('shop_data', 'damaged data');
-  mkdirSync(dirname(folderFile(world, 'conf/media')), { recursive: true });
-  writeFileSync(folderFile(world, 'conf'), 'damaged conf');
-  writeFileSync(folderFile(world, 'conf/media'), 'media');
-  return { world, archive };
-}
-
-type Request = Partial<RestoreRequest> & { archive: string };
-const tryPlan = (world: RestoreWorld, request: Request) =>
-  world.sim.run(planRestore(world.ctx, { stack: 'shop', safety: 'none', ...request }, never));
-async function plan(world: RestoreWorld, request: Request): Promise<RestorePlan> {
-  const result = await tryPlan(world, request);
-  if (result.kind === 'wait') throw new Error(result.why);
-  return result.plan;
-}
-const run = (world: RestoreWorld, planned: RestorePlan, id = 'r1') =>
-  world.sim.run(restore(world.ctx, planned, { signal: never, backup: world.backup, id }));
-const resume = (world: RestoreWorld) =>
-  world.sim.run(resumeRestore(world.ctx, 'r1', { signal: never, backup: world.backup }));
-const getRecord = (world: RestoreWorld) => world.sim.deps.state.request.restores.get('r1');
-const failDeploy = (world: RestoreWorld) => world.sim.world.failNext('up', new Fault('COMPOSE_FAILED', 'no'), 1);
-
-/** While the data is partial, a user must neither run nor be one that the engine starts when it boots. */
-function expectNoUserOfMixture(world: RestoreWorld): void {
-  const found = readDeclared(world).join();
-  if (found === OLD.join() || found === NEW.join()) return;
-  expect(listUsers(world).filter((user) => !/ (exited|created) no$/.test(user))).toEqual([]);
-}
-
-function expectEnd(world: RestoreWorld, phase: 'done' | 'failed'): void {
-  expect(getRecord(world)?.phase).toBe(phase);
-  expect(readDeclared(world)).toEqual(phase === 'done' ? NEW : OLD);
-  expect(listUsers(world)).toEqual(RUNNING);
-  expect(volumes(world)).toEqual(phase === 'done' ? ['shop_data', 'shop_data_before_g1'] : ['shop_data']);
-  if (phase === 'done') expect(world.data.get('shop_data_before_g1')).toBe('damaged data');
-  expect(world.sim.deps.state.request.switchLocks.list()).toEqual([]);
-  expect(world.sim.deps.state.stack.generations.get('shop')).toBeNull();
-}
+import { faultOf, never, type RestoreWorld } from '../../sim/restore-world.ts';
+import {
+  addUnmanaged,
+  apply,
+  deployShop,
+  expectEnd,
+  expectNoUserOfMixture,
+  failDeploy,
+  getRecord,
+  listUsers,
+  NEW,
+  OLD,
+  plan,
+  READER,
+  RUNNING,
+  readDeclared,
+  readFile,
+  resume,
+  run,
+  SHOP,
+  tryPlan,
+  volumes,
+} from './switch-fixture.ts';
 
 /** Crashes a restore while the volume is restored and the folder is not. */
 async function crashHalfway(world: RestoreWorld, archive: string): Promise<void> {
@@ -168,59 +84,6 @@ describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose 
     };
     expect((await faultOf(run(world, planned))).code).toBe('COMPOSE_FAILED');
     expectEnd(world, 'failed');
-  });
-});
-
-describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every step', (method) => {
-  /** Returns the numbers of the calls that the journal is in `phase` for, with a switch that has begun. */
-  async function listCalls(phase: 'booted' | 'back'): Promise<readonly { at: number; name: string }[]> {
-    const { world, archive } = await deployShop(method);
-    const planned = await plan(world, { archive });
-    world.restart();
-    const calls: { at: number; name: string }[] = [];
-    world.process.onMutation = (name) => {
-      const record = getRecord(world);
-      const isCounted = !record?.switch?.isUndone || /^(payloads|runtime)\./.test(name);
-      if (record?.phase === phase && isCounted) calls.push({ at: world.process.calls, name });
-    };
-    if (phase === 'back') failDeploy(world);
-    await run(world, planned).catch(() => {});
-    expect(calls.map(({ name }) => name)).toContain(`payloads.${method}Data`);
-    return calls;
-  }
-
-  it.each([
-    ['switch', 'booted', 'done'],
-    ['rollback', 'back', 'failed'],
-  ] as const)('completes its %s after a crash', { timeout: 600_000 }, async (_, phase, end) => {
-    for (const { at } of await listCalls(phase)) {
-      const { world, archive } = await deployShop(method);
-      const planned = await plan(world, { archive });
-      world.restart(new CrashingProcess(at));
-      if (phase === 'back') failDeploy(world);
-      await expect(run(world, planned)).rejects.toThrow();
-      world.restart();
-      expectNoUserOfMixture(world);
-      world.process.onMutation = () => expectNoUserOfMixture(world);
-      await resume(world).catch((error: Fault) => expect([at, error.code]).toEqual([at, 'COMPOSE_FAILED']));
-      expectEnd(world, end);
-      worlds.pop()?.dispose();
-    }
-  });
-
-  it('rolls back after an error', { timeout: 600_000 }, async () => {
-    for (const { at } of await listCalls('booted')) {
-      const { world, archive } = await deployShop(method);
-      const planned = await plan(world, { archive });
-      world.restart();
-      world.process.onMutation = () => {
-        expectNoUserOfMixture(world);
-        if (world.process.calls === at) throw new Fault('PAYLOAD_NO_SPACE', 'the disk is full');
-      };
-      expect([at, (await faultOf(run(world, planned))).code]).toEqual([at, 'PAYLOAD_NO_SPACE']);
-      expectEnd(world, 'failed');
-      worlds.pop()?.dispose();
-    }
   });
 });
 

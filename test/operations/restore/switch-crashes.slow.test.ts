@@ -1,0 +1,67 @@
+import { describe, expect, it } from 'vitest';
+import { Fault } from '../../../src/core/fault.ts';
+import { CrashingProcess, faultOf } from '../../sim/restore-world.ts';
+import {
+  deployShop,
+  expectEnd,
+  expectNoUserOfMixture,
+  failDeploy,
+  getRecord,
+  plan,
+  resume,
+  run,
+  worlds,
+} from './switch-fixture.ts';
+
+describe.each(['rename', 'copy'] as const)('a %s that is interrupted at every step', (method) => {
+  /** Returns the numbers of the calls that the journal is in `phase` for, with a switch that has begun. */
+  async function listCalls(phase: 'booted' | 'back'): Promise<readonly { at: number; name: string }[]> {
+    const { world, archive } = await deployShop(method);
+    const planned = await plan(world, { archive });
+    world.restart();
+    const calls: { at: number; name: string }[] = [];
+    world.process.onMutation = (name) => {
+      const record = getRecord(world);
+      const isCounted = !record?.switch?.isUndone || /^(payloads|runtime)\./.test(name);
+      if (record?.phase === phase && isCounted) calls.push({ at: world.process.calls, name });
+    };
+    if (phase === 'back') failDeploy(world);
+    await run(world, planned).catch(() => {});
+    expect(calls.map(({ name }) => name)).toContain(`payloads.${method}Data`);
+    return calls;
+  }
+
+  it.each([
+    ['switch', 'booted', 'done'],
+    ['rollback', 'back', 'failed'],
+  ] as const)('completes its %s after a crash', { timeout: 600_000 }, async (_, phase, end) => {
+    for (const { at } of await listCalls(phase)) {
+      const { world, archive } = await deployShop(method);
+      const planned = await plan(world, { archive });
+      world.restart(new CrashingProcess(at));
+      if (phase === 'back') failDeploy(world);
+      await expect(run(world, planned)).rejects.toThrow();
+      world.restart();
+      expectNoUserOfMixture(world);
+      world.process.onMutation = () => expectNoUserOfMixture(world);
+      await resume(world).catch((error: Fault) => expect([at, error.code]).toEqual([at, 'COMPOSE_FAILED']));
+      expectEnd(world, end);
+      worlds.pop()?.dispose();
+    }
+  });
+
+  it('rolls back after an error', { timeout: 600_000 }, async () => {
+    for (const { at } of await listCalls('booted')) {
+      const { world, archive } = await deployShop(method);
+      const planned = await plan(world, { archive });
+      world.restart();
+      world.process.onMutation = () => {
+        expectNoUserOfMixture(world);
+        if (world.process.calls === at) throw new Fault('PAYLOAD_NO_SPACE', 'the disk is full');
+      };
+      expect([at, (await faultOf(run(world, planned))).code]).toEqual([at, 'PAYLOAD_NO_SPACE']);
+      expectEnd(world, 'failed');
+      worlds.pop()?.dispose();
+    }
+  });
+});
