@@ -18,7 +18,7 @@ const WINDOW: Notes = {
 
 const STACK_SETTINGS: Notes = {
   node: [NODE, 'local'],
-  runtime: 'whether the stack runs as a Compose project or on [Swarm](../swarm.md)',
+  runtime: 'whether the stack runs as a Compose project or on [Swarm](swarm.md)',
   drift: 'whether the controller repairs, reports or ignores drift',
   healStoppedAfter: ['how long the controller leaves a deliberately stopped or paused container alone', '0s'],
   onFailure: 'whether a failed deploy stays in place or is rolled back',
@@ -79,7 +79,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       sshKeyFile: 'a private SSH key that may push',
     }),
     ...under('sources[]', {
-      status: 'publishes the [status document](../status-document.md); `{}` pushes with the credential of the source',
+      status: 'publishes the [status document](status-document.md); `{}` pushes with the credential of the source',
       name: ['the name of the source', 'main'],
       poll: ['how often to fetch', '60s'],
       username: 'the user for HTTP authentication',
@@ -145,7 +145,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
       recipients: 'age recipients that can decrypt the secrets in an archive',
       'restic.passwordFile': 'a file with the password of the repository',
     }),
-    'api.listen': 'turns on the [HTTP server](../api.md); a bare port means loopback',
+    'api.listen': 'turns on the [HTTP server](api.md); a bare port means loopback',
     'api.tokenFile': 'holds the operator token',
     'api.readOnlyTokenFile': 'holds a token that can only read',
     'api.tokens[].name': 'identifies the token in the events of its actions',
@@ -155,7 +155,7 @@ export const NOTES: Readonly<Record<Kind, Notes>> = {
     'api.tls.keyFile': 'its private key, not encrypted',
     'api.webhookSecretFile': 'holds the secret with which the forge signs webhooks',
     'api.publicUrl': "the dashboard's address, for links in notifications and behind a reverse proxy",
-    notify: 'the [receivers of notifications](../notification-receivers.md)',
+    notify: 'the [receivers of notifications](notifications.md)',
     'notify[].name': 'the name in logs and for `notify test`; default: the kind',
     'notify[].kind': 'the format and protocol',
   },
