@@ -1,6 +1,7 @@
 // Where a stack's files live in the state directory.
 
 import { join } from 'node:path';
+import { isStrictlyWithin } from '../core/paths.ts';
 import type { LoadedStack } from '../core/spec/loaded.ts';
 import type { Desired } from '../core/state/desired.ts';
 import type { FileToWrite } from '../ports/files.ts';
@@ -29,7 +30,7 @@ export function filesToWrite(stack: Pick<LoadedStack, 'files'>): readonly FileTo
 /** `path` relative to `directory`, or null if it is outside. Both must be absolute and normalized. */
 export function pathWithin(directory: string, path: string): string | null {
   if (path === directory) return '';
-  return path.startsWith(`${directory}/`) ? path.slice(directory.length + 1).replace(/\/+$/, '') : null;
+  return isStrictlyWithin(path, directory) ? path.slice(directory.length + 1).replace(/\/+$/, '') : null;
 }
 
 /** The stack without the oversized files that its model does not use. */

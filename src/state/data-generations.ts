@@ -3,6 +3,7 @@
 
 import { listProjectContainers } from '../core/diff/containers.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
+import { isStrictlyWithin } from '../core/paths.ts';
 import type { Generation } from '../core/render/variant.ts';
 import { getProjectName } from '../core/state/stack-id.ts';
 import type { RetainedData } from './records/volume.ts';
@@ -115,7 +116,7 @@ function listRestoredData(stack: string, treeDir: string, index: ObservedIndex) 
       .filter((volume) => volume.isRestored && volume.project === project)
       .map(({ key, name }) => ({ kind: 'volumes' as const, key, name })),
     ...mounts
-      .flatMap(({ source }) => (source.startsWith(`${treeDir}/`) ? [source.slice(treeDir.length + 1)] : []))
+      .flatMap(({ source }) => (isStrictlyWithin(source, treeDir) ? [source.slice(treeDir.length + 1)] : []))
       .filter((path) => GENERATION_FOLDER.test(path))
       .map((name) => ({ kind: 'folders' as const, key: stripGenerationPrefix(name), name })),
   ];
@@ -131,7 +132,7 @@ export function addGenerationCopies<File extends { readonly path: string; readon
     file,
     ...folders.flatMap(([path, to]) =>
       // A restore writes sealed files into the folder once, as data.
-      !file.isSealed && file.path.startsWith(`${path}/`) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
+      !file.isSealed && isStrictlyWithin(file.path, path) ? [{ ...file, path: to + file.path.slice(path.length) }] : [],
     ),
   ]);
 }

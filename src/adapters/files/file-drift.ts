@@ -1,6 +1,7 @@
 // Detects drift in mounted files. It runs on every reconcile, so it reads a file only when its metadata changed.
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { parseLine } from '../../core/state/file-record.ts';
 import type { Files } from '../../ports/files.ts';
 import { getFileFingerprint, hasContent, hashFileAsBlob, hasMode } from './file-fingerprint.ts';
@@ -87,8 +88,8 @@ function statIfExists(path: string): BigIntStats | undefined {
 
 function listWrittenPaths({ directory, written }: EditedInput, mounted: string): readonly string[] {
   if (mounted === directory) return Object.keys(written);
-  if (!mounted.startsWith(`${directory}/`)) return [];
+  if (!isStrictlyWithin(mounted, directory)) return [];
   const path = mounted.slice(directory.length + 1).replace(/\/+$/, '');
   if (written[path] !== undefined) return [path];
-  return Object.keys(written).filter((other) => other.startsWith(`${path}/`));
+  return Object.keys(written).filter((other) => isStrictlyWithin(other, path));
 }

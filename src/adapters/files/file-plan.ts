@@ -1,5 +1,7 @@
 // Decides for each tracked file whether to keep it, write it or report a conflict, by comparing three versions:
 // the one that Windlass wrote, the one on disk and the one in git. Plans and deploys share this decision.
+
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { FileConflict, FilesInput, FileToWrite } from '../../ports/files.ts';
 import { formatFileRecord, getFileFingerprint, hasKind, hasMode } from './file-fingerprint.ts';
@@ -126,7 +128,7 @@ async function holdsOnlyRemovable(input: PlanInput, path: string, location: stri
     for (const entry of await input.view.list(location)) {
       const child = `${path}/${entry.name}`;
       const removable = entry.isDirectory()
-        ? Object.keys(input.before).some((tracked) => tracked.startsWith(`${child}/`)) &&
+        ? Object.keys(input.before).some((tracked) => isStrictlyWithin(tracked, child)) &&
           (await holdsOnlyRemovable(input, child, `${location}/${entry.name}`))
         : STAGED_FILE_NAME.test(entry.name) || (await isRemovable(input, child));
       if (!removable) return false;

@@ -5,7 +5,7 @@ import { type BigIntStats, constants } from 'node:fs';
 import { type FileHandle, mkdir, open, rename, rmdir, symlink, unlink } from 'node:fs/promises';
 import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { Files, FileToWrite, Written } from '../../ports/files.ts';
 import { formatFileRecord, getFileFingerprint, hasContent, hasKind } from './file-fingerprint.ts';

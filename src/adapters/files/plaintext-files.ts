@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { chmod, lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { PlaintextFile, PlaintextFiles } from '../../ports/plaintext-files.ts';
 
 export const localPlaintextFiles: PlaintextFiles = {
@@ -47,7 +48,7 @@ async function prune(directory: string, keep: readonly string[]): Promise<void> 
   for (const entry of (await readdir(directory, { withFileTypes: true }).catch(nullIfMissing)) ?? []) {
     const path = join(directory, entry.name);
     if (keep.includes(path)) continue;
-    await prune(path, entry.isDirectory() ? keep.filter((kept) => kept.startsWith(`${path}/`)) : []);
+    await prune(path, entry.isDirectory() ? keep.filter((kept) => isStrictlyWithin(kept, path)) : []);
   }
 }
 

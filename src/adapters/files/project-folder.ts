@@ -2,6 +2,7 @@
 import { mkdir, opendir, rm, stat } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../ports/files.ts';
 import { FileDrift } from './file-drift.ts';
 import { listConflicts } from './file-plan.ts';
@@ -34,7 +35,7 @@ export class ProjectFolders implements Files {
   async materialize(input: MaterializeInput): Promise<Written> {
     try {
       for (const file of input.files) checkPath(file.path);
-      const isDurable = !input.directory.startsWith(`${this.#scratchDir}/`);
+      const isDurable = !isStrictlyWithin(input.directory, this.#scratchDir);
       const isPrivate = input.writable !== undefined && (await this.#isPrivate(input.directory));
       return await new Materialization(input, { isDurable, isPrivate }).run();
     } catch (error) {
@@ -51,7 +52,7 @@ export class ProjectFolders implements Files {
   }
 
   async #isPrivate(directory: string): Promise<boolean> {
-    return resolve(directory).startsWith(`${this.#stateDir}/`) && ((await stat(this.#stateDir)).mode & 0o001) === 0;
+    return isStrictlyWithin(resolve(directory), this.#stateDir) && ((await stat(this.#stateDir)).mode & 0o001) === 0;
   }
 
   edited(input: EditedInput): Promise<readonly string[]> {
@@ -122,7 +123,7 @@ export class ProjectFolders implements Files {
   }
 
   async removeFolder(path: string): Promise<void> {
-    if (!resolve(path).startsWith(`${join(this.#stateDir, 'stacks')}/`))
+    if (!isStrictlyWithin(resolve(path), join(this.#stateDir, 'stacks')))
       throw new Fault('FILES_FAILED', `refusing to remove ${path}: it is not a stack folder`, { data: { path } });
     try {
       await rm(path, { recursive: true, force: true });

@@ -1,4 +1,6 @@
 // Validates and groups paths that are relative to a project folder.
+
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { UnsafeEntryError } from './files-fault.ts';
 
 const MAX_LINK_BYTES = 4_096;
@@ -10,7 +12,7 @@ export function isObstacle(
   folders: ReadonlyMap<string, readonly unknown[]>,
 ): boolean {
   if (folders.has(obsolete)) return true;
-  for (const folder of folders.keys()) if (folder.startsWith(`${obsolete}/`)) return true;
+  for (const folder of folders.keys()) if (isStrictlyWithin(folder, obsolete)) return true;
   for (let parent = getParentPath(obsolete); parent !== ''; parent = getParentPath(parent))
     if (wanted.has(parent)) return true;
   return false;

@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { access, constants, lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';

@@ -2,7 +2,7 @@
 
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { HelperResult } from '../docker/helper/helper-containers.ts';
 import { NODE_ROOT } from '../files/remote/read-session.ts';

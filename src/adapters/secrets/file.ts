@@ -1,8 +1,9 @@
 // Resolves `ref+file://path` from the secrets directory on the controller's host. Paths and symlinks cannot escape it.
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open, realpath, stat } from 'node:fs/promises';
-import { join, sep } from 'node:path';
+import { join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { SecretProvider } from '../../ports/secret-providers.ts';
 
 export const MAX_SECRET_BYTES = 64 * 1024;
@@ -41,7 +42,7 @@ export function createFileSecretProvider({ directory, redactor }: FileSecretsInp
         if (getErrorCode(error) === 'ENOENT' || getErrorCode(error) === 'ENOTDIR') return null;
         throw secretFault(`cannot be read: ${getErrorCode(error)}`);
       }
-      if (!realPath.startsWith(root + sep)) throw secretFault(`points outside ${directory} through a symlink`);
+      if (!isStrictlyWithin(realPath, root)) throw secretFault(`points outside ${directory} through a symlink`);
       const value = await readSecretFile(realPath, secretFault);
       redactor.add(value);
       return value;

@@ -1,4 +1,6 @@
 // Finds what a pull request changes in trust/, and whether those changes are allowed.
+
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import {
   describeTrustChanges,
@@ -100,7 +102,7 @@ async function compareWithBase(
   // Simulate the merge, which also brings in the files that only the base has.
   const merged = new Map([...headFiles, ...baseFiles].map((file) => [file.path, file]));
   for (const file of headFiles) if (changed.has(file.path)) merged.set(file.path, file);
-  const files = [...merged.values()].filter(({ path }) => path.startsWith(`${POLICY_FOLDER}/`));
+  const files = [...merged.values()].filter(({ path }) => isStrictlyWithin(path, POLICY_FOLDER));
   const objects = [...(await clone.statements(head)), ...(await clone.statements(commit))];
   const { policy, drift } = await findEffectivePolicy(nowMs, before.anchor, files, objects);
   return { name, branch, commit, changes: describeTrustChanges(sides, { effective: policy, drift }) };

@@ -1,4 +1,6 @@
 // Tells the controller's host from a machine that only has a clone.
+
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { OperationContext } from '../../operations/context.ts';
 
 export interface HostFacts {
@@ -14,7 +16,7 @@ export interface HostFacts {
 export function inspectHost({ deps }: OperationContext): HostFacts {
   const { state, trust, archives, settings } = deps;
   const isUsed = state.source.lastSpec.get() !== null || (trust?.ledger?.beginning() ?? null) !== null;
-  const isInside = archives?.directory?.startsWith(`${settings.stateDir}/`) ?? false;
+  const isInside = isStrictlyWithin(archives?.directory ?? '', settings.stateDir);
   return {
     isUsed,
     hasSource: deps.source.spec.url !== '',

@@ -1,4 +1,6 @@
 // Finds the mounts whose content changed in git or on disk.
+
+import { isWithin } from '../paths.ts';
 import type { Desired, DesiredService, MountedContent } from '../state/desired.ts';
 import type { Reloaded } from './context.ts';
 
@@ -14,10 +16,7 @@ export function listReloadMounts({ services }: Desired): Reloaded | null {
 }
 
 export const findEditedMounts = ({ mounts }: DesiredService, edited: readonly string[]): readonly MountedContent[] =>
-  mounts.filter(
-    ({ source, onChange }) =>
-      onChange.kind !== 'ignore' && edited.some((path) => path === source || path.startsWith(`${source}/`)),
-  );
+  mounts.filter(({ source, onChange }) => onChange.kind !== 'ignore' && edited.some((path) => isWithin(path, source)));
 
 export function findChangedMounts(before: DesiredService | undefined, after: DesiredService): string[] {
   if (!before) return [];

@@ -1,7 +1,9 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
+
+import { isWithin } from '../paths.ts';
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
-import { basename, dirname, isBelow, join, resolvePath } from '../spec/repository-path.ts';
+import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { type Parsed, parseDocuments } from '../spec/yaml.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { getUrlTail } from './checkout.ts';
@@ -109,7 +111,7 @@ export function importDocoCd(
       else {
         const depth = Number(asMap(discovery).depth ?? asMap(config.auto_discover_opts).depth) || Infinity;
         for (const folder of folders) {
-          if (!isBelow(folder, root) || getDepth(folder) - getDepth(root) > depth) continue;
+          if (!isWithin(folder, root) || getDepth(folder) - getDepth(root) > depth) continue;
           const nestedFile = findConfig(folder) ?? file;
           const [nested] = nestedFile === file ? [] : readConfigs(compose, nestedFile, result);
           pending.delete(nestedFile);

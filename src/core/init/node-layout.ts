@@ -1,5 +1,7 @@
 // Recognises repositories with one folder per host, such as `hosts/NAME/STACK/`, and maps those folders to nodes.
-import { basename, dirname, isBelow } from '../spec/repository-path.ts';
+
+import { isWithin } from '../paths.ts';
+import { basename, dirname } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { SHARED_FOLDER } from './find-projects.ts';
 import { type Project, toNodeName } from './project.ts';
@@ -30,7 +32,7 @@ export class NodeLayout {
 
   /** The node that fleet.yaml gives to a stack that is declared in `folder`. */
   findNode(folder: string): string {
-    return [...this.#nodes].find(([host]) => isBelow(folder, host))?.[1] ?? LOCAL_NODE;
+    return [...this.#nodes].find(([host]) => isWithin(folder, host))?.[1] ?? LOCAL_NODE;
   }
 
   /** A pattern covers the folders that have their node's name, so that a new host needs no change to fleet.yaml. */

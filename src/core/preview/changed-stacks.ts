@@ -1,6 +1,8 @@
 // Finds the stacks that a pull request changes.
+
+import { isWithin } from '../paths.ts';
 import type { LoadedFleet } from '../spec/loaded.ts';
-import { dirname, isBelow } from '../spec/repository-path.ts';
+import { dirname } from '../spec/repository-path.ts';
 import { findNotPreviewed } from './not-previewed.ts';
 
 const listDeclared = ({ stacks, broken }: LoadedFleet): readonly string[] => [...stacks.keys(), ...broken.keys()];
@@ -26,12 +28,12 @@ function listOwnedPaths(fleet: LoadedFleet, name: string, paths: readonly string
   const stack = fleet.stacks.get(name);
   if (!stack) {
     const folders = [...new Set(fleet.broken.get(name)?.flatMap(({ place }) => (place ? [dirname(place.file)] : [])))];
-    return paths.filter((path) => folders.some((folder) => isBelow(path, folder)));
+    return paths.filter((path) => folders.some((folder) => isWithin(path, folder)));
   }
   const { layout, place } = stack;
   const folder = layout.kind === 'app' ? layout.app.directory : layout.directory;
   const files = new Set([place.file, ...stack.files.map(({ path }) => path)]);
-  return paths.filter((path) => files.has(path) || isBelow(path, folder));
+  return paths.filter((path) => files.has(path) || isWithin(path, folder));
 }
 
 /** Keeps the stacks that the paths can affect. A YAML file that no stack owns may configure all of them. */

@@ -1,5 +1,6 @@
 // A record of the files in one scratch folder, which tells what a path leads to without touching the disk.
 import { posix } from 'node:path';
+import { isWithin } from '../paths.ts';
 import { notPreviewed } from './not-previewed.ts';
 
 const MAX_LINKS = 16;
@@ -13,7 +14,7 @@ export class ScratchTree {
   }
 
   contains(path: string): boolean {
-    return `${path}/`.startsWith(`${this.#root}/`);
+    return isWithin(path, this.#root);
   }
 
   add(path: string, bytes: Uint8Array, isLink = false): void {

@@ -1,5 +1,6 @@
 // Digests the mounted files and build inputs of a service, which Compose's config hash ignores.
 import { createHash } from 'node:crypto';
+import { isWithin } from '../paths.ts';
 import type { DesiredService, MountedContent } from '../state/desired.ts';
 import type { ComposeJson, ProjectContext } from './project-context.ts';
 
@@ -27,7 +28,7 @@ export function digestContent(
   const under: string[] = [];
   for (const entry of context.files) {
     if (entry.path === inside) return digestParts(entry.mode, entry.oid);
-    if (inside === '' || entry.path.startsWith(`${inside}/`)) under.push(entry.path, entry.mode, entry.oid);
+    if (isWithin(entry.path, inside)) under.push(entry.path, entry.mode, entry.oid);
   }
   // The digest equals that of the separate parts, of which a large folder has too many for one call.
   return under.length === 0 ? null : digestParts(under.join('\0'));

@@ -2,6 +2,7 @@
 import { join, normalize } from 'node:path';
 import { sha256Hex } from '../archive/canonical-json.ts';
 import { archivedHostPath } from '../archive/sealed-path.ts';
+import { isWithin } from '../paths.ts';
 import { rewriteMountSources } from './mounts/mount-sources.ts';
 
 export interface AnonymousMount {
@@ -38,7 +39,7 @@ interface ComposeModel {
 /** `text` is the output of `docker compose config`. The result must go through Compose again before it is hashed. */
 export function withPrivateData(text: string, data: PrivateData, treeDir: string): string {
   const { volumes = [], paths = [], anonymous = [] } = data;
-  const isPrivate = (path: string): boolean => paths.some((folder) => `${normalize(path)}/`.startsWith(`${folder}/`));
+  const isPrivate = (path: string): boolean => paths.some((folder) => isWithin(normalize(path), folder));
   const relocated = rewriteMountSources(text, ({ kind, path }) =>
     kind === 'bind' && isPrivate(path) ? join(treeDir, archivedHostPath(path)) : undefined,
   );

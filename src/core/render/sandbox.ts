@@ -1,4 +1,6 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
+
+import { isStrictlyWithin } from '../paths.ts';
 import { isAnonymousKey } from './private-data.ts';
 import {
   getRawEntries,
@@ -65,7 +67,7 @@ export function sandboxProject(text: string, projects: readonly string[], direct
     };
     if (field('type') !== 'bind') return ['volume', 'tmpfs'].includes(field('type'));
     const source = field('source');
-    return source.startsWith(`${directory}/`) && !source.split('/').includes('..');
+    return isStrictlyWithin(source, directory) && !source.split('/').includes('..');
   };
   project = mapField(project, 'services', (all) =>
     mapEntries(all, (service) => {

@@ -3,8 +3,6 @@
 export const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 export const basename = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 export const join = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
-export const isBelow = (path: string, folder: string): boolean =>
-  folder === '' || path === folder || path.startsWith(`${folder}/`);
 
 /** Resolves `path` against `folder`. Returns null if it is absolute or leaves the repository. */
 export function resolvePath(folder: string, path: string): string | null {

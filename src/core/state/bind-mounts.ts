@@ -1,4 +1,6 @@
 // Which host paths the containers of a stack can write to. Reads the stored desired state, so it needs no Compose call.
+
+import { isWithin } from '../paths.ts';
 import type { DesiredService } from './desired.ts';
 
 export interface ContainerMount {
@@ -7,10 +9,6 @@ export interface ContainerMount {
   readonly target: string;
   readonly readOnly: boolean;
 }
-
-/** The empty string stands for the root folder. */
-export const isWithin = (path: string, folder: string): boolean =>
-  folder === '' || path === folder || path.startsWith(`${folder}/`);
 
 export const trimSlashes = (path: string): string => path.replace(/\/+$/, '');
 

@@ -1,6 +1,6 @@
 // Resolves the bind sources that Windlass mounts itself, without Compose.
 import { isAbsolute, join, resolve } from 'node:path';
-import { isWithin } from './bind-mounts.ts';
+import { isWithin } from '../paths.ts';
 import type { Desired } from './desired.ts';
 
 /** Where a job's bind source is on the host. A job must see the same `./data` as the stack's services. */

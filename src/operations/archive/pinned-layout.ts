@@ -2,8 +2,9 @@
 // the document was and whatever the overlay holds by then.
 import { posix } from 'node:path';
 import { archivedHostPath } from '../../core/archive/sealed-path.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { dirname, isBelow } from '../../core/spec/repository-path.ts';
+import { dirname } from '../../core/spec/repository-path.ts';
 
 /** An archive-only key that names the repository folder to which the archived paths are relative. */
 export const FOLDER_KEY = 'x-folder';
@@ -29,5 +30,5 @@ export function pinLayout(document: Document, stack: LoadedStack, usesHost: bool
 function findOwnFolder({ place, files }: LoadedStack): string | null {
   const paired = /^(stacks\/[^/]+)\.ya?ml$/.exec(place.file)?.[1];
   if (paired === undefined) return dirname(place.file);
-  return files.some(({ path }) => isBelow(path, paired)) ? paired : null;
+  return files.some(({ path }) => isWithin(path, paired)) ? paired : null;
 }

@@ -1,6 +1,7 @@
 // Lists the volumes and mounted project folders that hold a stack's data, and checks the backup globs against them.
 
 import { join, relative } from 'node:path';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import {
@@ -49,7 +50,7 @@ export function listDataMounts(
   const paths = new Set<string>();
   for (const mount of listDeclaredMounts(text)) {
     const source = cleanPath(unescapeDollars(mount.source));
-    if (mount.type !== 'bind' || source.startsWith(`${getDecryptedDir(stateDir, stack.name)}/`)) continue;
+    if (mount.type !== 'bind' || isStrictlyWithin(source, getDecryptedDir(stateDir, stack.name))) continue;
     const inOverlay = overlay?.paths.find((used) => join(overlay.directory, used) === source);
     const path = inOverlay ?? relative(tree, source);
     if (inOverlay === undefined && leavesRepository(path)) hostPaths.push(source);

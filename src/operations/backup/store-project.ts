@@ -2,6 +2,7 @@
 import type { FileRecord, Manifest } from '../../core/archive/manifest.ts';
 import { SEALED_PREFIX } from '../../core/archive/sealed-path.ts';
 import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { SealedFile } from '../archive/sealed-files.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -59,12 +60,12 @@ async function archiveApp(
   if (app.origin === 'bundled') {
     const source: FileRecord[] = [];
     for (const [path, text] of Object.entries(deps.settings.bundled))
-      if (path.startsWith(`${app.name}/`))
+      if (isStrictlyWithin(path, app.name))
         source.push({ path: `apps/${path}`, mode: '100644', blob: await writer.put(Buffer.from(text)) });
     return { ...described, source };
   }
   const files = snapshot.listing.entries.flatMap(({ path, mode, oid, isSealed }) =>
-    !isSealed && path.startsWith(`${app.directory}/`) && mode !== '160000' ? [{ path, mode, oid }] : [],
+    !isSealed && isStrictlyWithin(path, app.directory) && mode !== '160000' ? [{ path, mode, oid }] : [],
   );
   const findPrevious = async () => (await readLast())?.app?.packedSource;
   const { records, packed } = await storeGitFiles(deps.source, files, writer, findPrevious);

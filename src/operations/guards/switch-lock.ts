@@ -1,7 +1,8 @@
 // Keeps other stacks from starting containers on data that a restore is switching.
 
 import { Fault } from '../../core/fault.ts';
-import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
+import { listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { isLeaseLost, listCurrentLeases } from '../../state/lease-scope.ts';

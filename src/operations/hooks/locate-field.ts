@@ -1,6 +1,7 @@
 // Finds the file position of a hook or job field for an error. It parses the file again, as stacks keep no positions.
 import { Fault } from '../../core/fault.ts';
 import { findDeclaredPath } from '../../core/hook/plan-actions.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import { listDeclaredActions } from '../../core/render/hooks.ts';
 import type { Diagnostic, Place } from '../../core/spec/diagnostic.ts';
 import type { HookPhase } from '../../core/spec/kinds/hooks.ts';
@@ -49,7 +50,7 @@ async function readDocument(
   { listing }: FleetSnapshot,
   file: string,
 ): Promise<string | null> {
-  if (layout.kind === 'app' && layout.app.origin === 'bundled' && file.startsWith(`${layout.app.directory}/`))
+  if (layout.kind === 'app' && layout.app.origin === 'bundled' && isStrictlyWithin(file, layout.app.directory))
     return settings.bundled[`${layout.app.name}${file.slice(layout.app.directory.length)}`] ?? null;
   const entry = listing.entries.find((candidate) => candidate.path === file);
   if (!entry) return null;

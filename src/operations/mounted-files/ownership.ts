@@ -1,7 +1,8 @@
 // Which tracked files belong to a service once they change. A file stays the service's after its mount is dropped or
 // made read-only, so the store lists the files that a container can write to or has written to.
 import { join, relative } from 'node:path';
-import { findWritableTargets, isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
+import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mounts.ts';
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { WritableFiles } from '../../state/records/files.ts';

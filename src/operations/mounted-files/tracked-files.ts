@@ -1,8 +1,8 @@
 // The tracked files that a stack's project folder should hold, each with the rules for writing it.
 
 import { dirname, join } from 'node:path';
+import { isWithin } from '../../core/paths.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';

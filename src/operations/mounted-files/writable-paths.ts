@@ -2,7 +2,7 @@
 
 import { relative } from 'node:path';
 import { createsHostPath } from '../../core/hook/mount.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { NumericUser, WritablePath } from '../../ports/files.ts';
 import { listContainerJobs, listJobMounts, listStackMounts, type ResolvedStack } from './stack-mounts.ts';
 

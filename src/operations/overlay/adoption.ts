@@ -2,6 +2,7 @@
 import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
@@ -11,7 +12,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
 import { findLocalData } from './local-data.ts';
-import { isAtOrBelow, trackedBelow } from './paths.ts';
+import { trackedBelow } from './paths.ts';
 
 const MAX_FILES_SHOWN = 5;
 const MOVE_ON_NODE =
@@ -32,13 +33,13 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
   // After the state was lost, Windlass's own containers are adopted too, and may mount a forgotten overlay.
   const adopted = listProjectContainers(index, resolved.desired.project).filter(
     ({ id, workingDir }) =>
-      (applied === null || !isAtOrBelow(workingDir, tree)) &&
+      (applied === null || !isWithin(workingDir, tree)) &&
       diff.changes.some((change) => change.repair === 'recreate' && change.id === id),
   );
   if (adopted.length === 0) return null;
   // The old checkout is on the node, even if the controller's overlay has the same path.
   const sides = await deps.hostFiles.getSides?.();
-  const workingDir = adopted.find((container) => !isAtOrBelow(container.workingDir, tree))?.workingDir;
+  const workingDir = adopted.find((container) => !isWithin(container.workingDir, tree))?.workingDir;
   const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree, sides) : null;
   if (lostVariables) return lostVariables;
 
@@ -115,9 +116,9 @@ async function listMoves(
   for (const { service, mounts } of containers)
     for (const { kind, source: from, destination } of mounts) {
       const mount = declared.find((other) => other.service === service && resolve(other.target) === destination);
-      if (kind !== 'bind' || !mount || isAtOrBelow(from, tree)) continue;
+      if (kind !== 'bind' || !mount || isWithin(from, tree)) continue;
       const to = resolve(mount.source);
-      const path = isAtOrBelow(to, tree)
+      const path = isWithin(to, tree)
         ? relative(tree, to)
         : overlay?.paths.find((other) => join(overlay.directory, other) === to);
       if (path === undefined || to === from) continue;

@@ -1,5 +1,6 @@
 // Paths relative to the repository root, where '' is the root.
 import { basename } from 'node:path';
+import { isWithin } from '../../core/paths.ts';
 
 const KEEP_FILES: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore']);
 
@@ -11,8 +12,9 @@ export const leavesRepository = (path: string): boolean => `${path}/`.startsWith
 /** The place in a stack's tree that stands in for a path outside the repository. */
 export const toOutsidePath = (path: string): string => `.outside/${path.replaceAll('..', '__')}`;
 
+/** Use it where a path may leave the repository, because the root does not contain such a path. */
 export const isAtOrBelow = (path: string, folder: string): boolean =>
-  folder === '' ? !leavesRepository(path) : `${path}/`.startsWith(`${folder}/`);
+  folder === '' ? !leavesRepository(path) : isWithin(path, folder);
 
 export function trackedBelow<File extends { readonly path: string }>(
   files: readonly File[],

@@ -1,6 +1,7 @@
 // Decides for each relative mount source whether it is used in place from the overlay or lives in the state directory.
 import { join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Pin } from '../../state/records/files.ts';
@@ -59,8 +60,7 @@ export function isWrittenTo(path: string, mounts: readonly RelativeMount[]): boo
 /** Behind a committed link, it is the target that git tracks or does not track. */
 async function followTrackedLinks({ deps: { hostFiles }, stack }: PlacementContext, path: string): Promise<string> {
   const { overlay } = hostFiles;
-  if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path)))
-    return path;
+  if (overlay === null || !stack.files.some((file) => file.mode === '120000' && isWithin(path, file.path))) return path;
   const [root, target] = await Promise.all([hostFiles.inspect(overlay), hostFiles.inspect(join(overlay, path))]);
   const followed = root && target ? relative(root.realPath, target.realPath) : path;
   return leavesRepository(followed) ? path : followed;

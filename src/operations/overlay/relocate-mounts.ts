@@ -2,13 +2,14 @@
 import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { Resolution, ResolveRequest } from '../resolve/resolution.ts';
 import { getProjectPath, getTreeDir } from '../stack-paths.ts';
-import { isAtOrBelow, leavesRepository, toOutsidePath, trackedBelow } from './paths.ts';
+import { leavesRepository, toOutsidePath, trackedBelow } from './paths.ts';
 import { isWrittenTo, placeMounts } from './placement.ts';
 import { requireOverlay } from './setting.ts';
 
@@ -38,7 +39,7 @@ export async function relocateMounts(resolution: Resolution, model: string): Pro
   locationsByResolution.set(resolution, locations);
   if (locations.size === 0) return model;
   return rewriteMountSources(model, ({ path }) =>
-    isAtOrBelow(path, treeDir) ? locations.get(relative(treeDir, path)) : undefined,
+    isWithin(path, treeDir) ? locations.get(relative(treeDir, path)) : undefined,
   );
 }
 
@@ -58,7 +59,7 @@ async function planLocations(resolution: Resolution, model: string): Promise<Rea
   const { deps, treeDir } = resolution;
   await requireOverlay(deps);
   const sources = listMountSources(model)
-    .filter(({ path }) => isAtOrBelow(path, treeDir))
+    .filter(({ path }) => isWithin(path, treeDir))
     .map((source) => ({ ...source, path: relative(treeDir, source.path) }));
   const mounts = await findOverlayMounts(deps, resolution, sources);
   await recordMounts(resolution, sources, mounts);

@@ -4,6 +4,7 @@
 import { join, relative, resolve } from 'node:path';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
+import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -17,8 +18,6 @@ const MAX_FILES_SEARCHED = 10_000;
 
 const formatFiles = (stranded: readonly string[]): string =>
   `${stranded.join(', ')}${stranded.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
-
-const isBelow = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
 
 /**
  * Returns the error that blocks the deploy, or null. It never throws: a check that cannot run blocks the deploy too.
@@ -70,9 +69,9 @@ async function checkMovedFolder(
 ): Promise<Fault | null> {
   const directory = getTreeDir(settings.stateDir, name);
   const [from, to] = [applied?.desired.projectDir ?? '', resolved.desired.projectDir];
-  if (resolved.desired.swarm || from === to || !isBelow(from, directory)) return null;
+  if (resolved.desired.swarm || from === to || !isWithin(from, directory)) return null;
   const restored = Object.entries(state.stack.generations.get(name)?.folders ?? {})
-    .filter(([path]) => `${directory}/${path}`.startsWith(`${from}/`))
+    .filter(([path]) => isStrictlyWithin(`${directory}/${path}`, from))
     .map(([, path]) => `${directory}/${path}`);
   for (const folder of [from, ...restored]) {
     const stranded = await files.listUntracked({
@@ -108,10 +107,10 @@ async function checkReinstalledElsewhere(
   const leftovers = (await files.listUntracked(query)).map((path) => join(directory, path));
   if (leftovers.length === 0) return null;
   const sources = listMountSources(await resolved.modelText());
-  const unmounted = leftovers.filter((file) => !sources.some(({ path }) => isBelow(file, resolve(path))));
+  const unmounted = leftovers.filter((file) => !sources.some(({ path }) => isWithin(file, resolve(path))));
   for (const { path, isWritable } of sources) {
     const to = resolve(path);
-    if (!isWritable || to === projectDir || !isBelow(to, projectDir) || (await files.exists(to))) continue;
+    if (!isWritable || to === projectDir || !isWithin(to, projectDir) || (await files.exists(to))) continue;
     const suffix = to.slice(projectDir.length);
     for (const file of unmounted) {
       const position = `${file}/`.indexOf(`${suffix}/`, directory.length);

@@ -1,8 +1,9 @@
 // Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
 import { relative } from 'node:path';
+import { isWithin } from '../../core/paths.ts';
 import { isDockerIgnored } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
-import { basename, isBelow } from '../../core/spec/repository-path.ts';
+import { basename } from '../../core/spec/repository-path.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getProjectPath, getStacksDir, pathWithin } from '../stack-paths.ts';
 import { describeUntraced } from './inputs/input-files.ts';
@@ -45,16 +46,16 @@ const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind ===
 
 async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
   const { tracked, stack, snapshot, deps } = resolution;
-  const problems = [...tracked.unusable].filter(([entry]) => isBelow(entry, path) || isBelow(path, entry));
+  const problems = [...tracked.unusable].filter(([entry]) => isWithin(entry, path) || isWithin(path, entry));
   if (problems.length > 0) {
     const dockerignore = used.kind === 'context' ? await readDockerignore(resolution, used) : '';
     for (const [entry, problem] of problems)
-      if (isBelow(path, entry) || !isDockerIgnored(dockerignore, relative(`/${path}`, `/${entry}`)))
+      if (isWithin(path, entry) || !isDockerIgnored(dockerignore, relative(`/${path}`, `/${entry}`)))
         return resolution.block({ ...problem, detail: `${used.user} uses it` });
   }
   const files = tracked.list(path);
-  if (stack.layout.kind === 'compose' && !isBelow(path, getProjectPath(stack))) {
-    const inGit = snapshot.listing.entries.filter((entry) => isBelow(entry.path, path));
+  if (stack.layout.kind === 'compose' && !isWithin(path, getProjectPath(stack))) {
+    const inGit = snapshot.listing.entries.filter((entry) => isWithin(entry.path, path));
     if (problems.length === 0 && inGit.length > files.length) return resolution.block(describeUntraced(path));
     const isEmpty = files.every((entry) => /^\.(?:git)?(?:keep|ignore)$/.test(basename(entry.path)));
     if (used.kind === 'bind' && !isSwarm(resolution) && (isEmpty || (used.isWritable && !tracked.get(path))))

@@ -1,6 +1,7 @@
 // Ends a restore whose stack runs on the restored data: brings back the other users, and retains the replaced data.
 
 import { asFault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import { type DataLocation, describeLocation, getLocationName } from '../../ports/data-mover.ts';
 import { GENERATION_FOLDER, putRetainedData } from '../../state/data-generations.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -85,7 +86,7 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
     orphaned.delete(toVolumeKey(target, name));
   }
   for (const { kind, name } of replaced) {
-    if (switched.some((live) => name === live || name.startsWith(`${live}/`))) continue;
+    if (switched.some((live) => isWithin(name, live))) continue;
     if (isInOverlay(deps, { kind, name })) journal.report(`${kind} ${name}`, 'no longer mounted, and left untouched');
     else {
       retain(journal, kind, name, nowMs, untilMs);

@@ -1,6 +1,7 @@
 // Removes the replaced data, safety archive pins and records of past restores once they expire.
 
-import { isWithin, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
+import { listServiceMounts } from '../../core/state/bind-mounts.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { parseArchivePin } from '../../state/codecs/archive-pin.ts';

@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
-import { isWithin } from '../../core/state/bind-mounts.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { StagedFolder } from '../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import { resolveRealPath } from '../backup/capture/host-roots.ts';

@@ -1,4 +1,6 @@
 // What the state directory and the source URL contribute to the names of stacks.
+
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { DeployedStack, LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { listInventory } from '../../state/inventory.ts';
@@ -27,7 +29,7 @@ export async function listManagedProjects({ hostFiles, engine, settings }: Depen
   const home = getStacksDir(settings.stateDir);
   if ((await hostFiles.stat(home)) === null) return [];
   const { containers } = await engine.observe({ inspect: 'known' });
-  return containers.filter(({ workingDir }) => workingDir.startsWith(`${home}/`)).map(({ project }) => project);
+  return containers.filter(({ workingDir }) => isStrictlyWithin(workingDir, home)).map(({ project }) => project);
 }
 
 /** Called before the fleet is used, so that a name is stored before anything is deployed under it. */

@@ -3,6 +3,7 @@
 import { isAbsolute, join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import { createsHostPath, type MountOptions, parseJobMount, parseMountOptions } from '../../../core/hook/mount.ts';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import { parseRawJson, toJs } from '../../../core/render/raw-json.ts';
 import { locateBindSource } from '../../../core/state/relative-bind.ts';
 import type { JobInput } from '../../../ports/job-runner.ts';
@@ -18,7 +19,7 @@ export const jobLabels = { owner: 'dev.windlass.job', ttl: 'dev.windlass.job.ttl
  * state.
  */
 export function isProjectUnder(home: string, labels: Readonly<Record<string, string>> | null | undefined): boolean {
-  return labels?.[composeLabel.workingDir]?.startsWith(`${home}/`) === true;
+  return isStrictlyWithin(labels?.[composeLabel.workingDir] ?? '', home);
 }
 
 export interface JobContainerMount {

@@ -4,6 +4,7 @@
 // /proc/self/cwd that no link led there, and then acts on names in that folder only.
 import { join, relative } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import {
   HELPER_TMP,
   type HelperBind,
@@ -78,7 +79,7 @@ export class NodeWriter {
   /** Returns the container's path for a path in the stack's directory. */
   locateInStack(path: string): string {
     const { stackDir } = this.#target;
-    if (stackDir === null || !path.startsWith(`${stackDir}/`))
+    if (stackDir === null || !isStrictlyWithin(path, stackDir))
       throw new Error(`${path} is not in the stack's directory`);
     return join(STACK, relative(stackDir, path));
   }

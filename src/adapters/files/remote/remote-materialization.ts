@@ -1,7 +1,7 @@
 // Writes the files of a revision into a project folder on another host, by the same plan as on this one. Only changed
 // files are sent. All of them are staged on the node before the first is replaced, so a lost connection tears none.
 import { Fault } from '../../../core/fault.ts';
-import { isWithin } from '../../../core/state/bind-mounts.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { formatUnownedLine, isWrittenByWindlass, parseLine } from '../../../core/state/file-record.ts';
 import type { Files, FileToWrite, NumericUser, Written } from '../../../ports/files.ts';
 import { HELPER_TMP } from '../../docker/helper/helper-containers.ts';

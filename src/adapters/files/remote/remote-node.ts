@@ -1,5 +1,6 @@
 // The means to read and write the files of a node that does not share the controller's file system.
 import { join, resolve } from 'node:path';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import type { HelperContainers } from '../../docker/helper/helper-containers.ts';
 import { asFilesFault } from '../files-fault.ts';
 import { MetadataSnapshot } from './metadata-snapshot.ts';
@@ -32,7 +33,7 @@ export class RemoteNode {
 
   /** Returns STATE/stacks/ID for a path at or below it, or else null. */
   findStackDir(path: string): string | null {
-    if (!path.startsWith(`${this.stacksDir}/`)) return null;
+    if (!isStrictlyWithin(path, this.stacksDir)) return null;
     return join(this.stacksDir, path.slice(this.stacksDir.length + 1).split('/')[0]!);
   }
 

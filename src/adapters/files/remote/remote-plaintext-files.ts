@@ -1,5 +1,6 @@
 // Stores decrypted files on another host, and never on the controller's disk. No service can write to their folders.
 import { dirname, join, relative } from 'node:path';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import type { PlaintextFile, PlaintextFiles } from '../../../ports/plaintext-files.ts';
 import { HELPER_TMP } from '../../docker/helper/helper-containers.ts';
 import { getBaseName } from '../tree-paths.ts';
@@ -70,7 +71,7 @@ export class RemotePlaintextFiles implements PlaintextFiles {
       for await (const { path, stats } of walkRemote(reader, root.path, (entry) =>
         keep.includes(join(directory, entry)),
       ))
-        if (!stats.isDirectory() || !keep.some((kept) => kept.startsWith(`${join(directory, path)}/`)))
+        if (!stats.isDirectory() || !keep.some((kept) => isStrictlyWithin(kept, join(directory, path))))
           obsolete.push(join(name, path));
     const steps = obsolete.map((path) => ({ folder: '', actions: [runProgram('rm', '-rf', `./${path}`)] }));
     await this.#node.write(dirname(directory), (writer) => writer.runOrThrow(steps));

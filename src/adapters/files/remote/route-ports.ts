@@ -1,5 +1,6 @@
 // Sends each call of a node's file ports to this host or to the node, depending on the path and on the probe.
 import { resolve } from 'node:path';
+import { isWithin } from '../../../core/paths.ts';
 import type { Files } from '../../../ports/files.ts';
 import type { HostFiles, HostPaths } from '../../../ports/host-files.ts';
 import type { NodePorts } from '../../../ports/node.ts';
@@ -27,7 +28,7 @@ export function routeFilePorts(
 
   async function isLocal(path: string, access: Access): Promise<boolean> {
     const isControllers =
-      path === node.stacksDir || controllerDirectories.some((root) => `${path}/`.startsWith(`${resolve(root)}/`));
+      path === node.stacksDir || controllerDirectories.some((root) => isWithin(path, resolve(root)));
     return (isControllers && node.findStackDir(path) === null) || (await isShared(access));
   }
   const getFiles = async (path: string, access: Access): Promise<Files> =>

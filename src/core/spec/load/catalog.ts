@@ -1,4 +1,6 @@
 // Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
+
+import { isStrictlyWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../diagnostic.ts';
 import { matchGlobs } from '../glob.ts';
@@ -210,7 +212,7 @@ export function readBundledApp(
   const directory = `apps/${name}`;
   const texts: Record<string, string> = {};
   for (const [path, text] of Object.entries(bundled))
-    if (path.startsWith(`${name}/`) && !/^[^/]+\/(?:app\.yaml|compose\.yaml|README\.md)$/.test(path))
+    if (isStrictlyWithin(path, name) && !/^[^/]+\/(?:app\.yaml|compose\.yaml|README\.md)$/.test(path))
       texts[path.slice(name.length + 1)] = text;
   const template = bundled[`${name}/compose.yaml`];
   return assembleApp(

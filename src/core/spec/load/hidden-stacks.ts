@@ -1,5 +1,7 @@
 // Stacks that may exist where the loader cannot see: in a submodule, behind a link, behind a missing host file, or behind an
 // invalid fleet.yaml. They are reported as broken, so that they are never pruned.
+
+import { isStrictlyWithin } from '../../paths.ts';
 import { LOCAL_NODE } from '../../state/placement.ts';
 import { getNodeName, getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic } from '../diagnostic.ts';
@@ -47,7 +49,7 @@ export function* findHiddenStacks(ctx: LoadContext, declarations: readonly Decla
   for (const { path, mode } of tree.listing.entries) {
     if (mode.startsWith('100') || reported.has(path)) continue;
     const isParent =
-      path === 'stacks' || isDiscovered(ctx, `${path}/any`) || globs.some((glob) => glob.startsWith(`${path}/`));
+      path === 'stacks' || isDiscovered(ctx, `${path}/any`) || globs.some((glob) => isStrictlyWithin(glob, path));
     if (!isDiscovered(ctx, path) && !isParent) continue;
     if (mode === '120000') {
       const real = yield* followLinks(tree, path);

@@ -1,6 +1,8 @@
 // Reports every Compose project that does not become a stack.
+
+import { isWithin } from '../../paths.ts';
 import { matchGlob } from '../glob.ts';
-import { basename, dirname, isBelow } from '../repository-path.ts';
+import { basename, dirname } from '../repository-path.ts';
 import type { LoadContext } from './context.ts';
 import type { Declaration } from './declaration.ts';
 import { wholeFile } from './diagnostics.ts';
@@ -32,7 +34,7 @@ export function dropIncludedProjects(ctx: LoadContext, declarations: readonly De
       if (owner === part || (!owner.document && owner.place.file === file)) return false;
       if (owner.project?.includes.includes(file)) return true;
       const isUsed =
-        owner.listedFiles.includes(file) || owner.project?.variableIncludes.some((path) => isBelow(file, path));
+        owner.listedFiles.includes(file) || owner.project?.variableIncludes.some((path) => isWithin(file, path));
       // Adding a second stack over a folder, or changing a variable, must not uninstall a running stack.
       return isUsed && (!ctx.isDeployed(part.name) || owner.name === part.name);
     });

@@ -1,7 +1,9 @@
 // Indexes the files of a commit by path and folder. It relies on the listing being sorted, which keeps folders
 // contiguous.
+
+import { isWithin } from '../../paths.ts';
 import type { Listing, TreeEntry } from '../../state/listing.ts';
-import { dirname, isBelow } from '../repository-path.ts';
+import { dirname } from '../repository-path.ts';
 
 export class Tree {
   readonly listing: Listing;
@@ -39,9 +41,9 @@ export class Tree {
     const range = this.#ranges.get(folder);
     if (!range) return [];
     const entries = this.listing.entries.slice(range.from, range.to);
-    return entries.every((entry) => isBelow(entry.path, folder))
+    return entries.every((entry) => isWithin(entry.path, folder))
       ? entries
-      : entries.filter((entry) => isBelow(entry.path, folder));
+      : entries.filter((entry) => isWithin(entry.path, folder));
   }
 
   /** Identifies a path's content by mode and object ID. Returns an empty string if the path does not exist. */

@@ -1,9 +1,11 @@
 // Finds git tree entries that are unsafe to check out: escaping links, submodules, `.git` aliases and case collisions.
+
+import { isWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
 import type { Diagnostic } from '../diagnostic.ts';
 import type { Reading } from '../load/batch-reads.ts';
 import type { LoadRequest, Text, UnusableEntry } from '../loaded.ts';
-import { dirname, isBelow, resolvePath } from '../repository-path.ts';
+import { dirname, resolvePath } from '../repository-path.ts';
 
 const MAX_REFUSALS = 20;
 const MAX_LINK_BYTES = 4096;
@@ -119,7 +121,7 @@ function findCaseCollisions(entries: readonly TreeEntry[]): Diagnostic[] {
   const byFoldedPath = new Map<string, string>();
   let last = '';
   for (const { path } of entries) {
-    for (let prefix = path; prefix !== '' && !(last !== '' && isBelow(last, prefix)); prefix = dirname(prefix)) {
+    for (let prefix = path; prefix !== '' && !(last !== '' && isWithin(last, prefix)); prefix = dirname(prefix)) {
       const folded = prefix.normalize('NFC').toLowerCase();
       const other = byFoldedPath.get(folded);
       if (other === undefined) byFoldedPath.set(folded, prefix);

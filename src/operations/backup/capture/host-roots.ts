@@ -2,9 +2,9 @@
 // any path, so the check uses real paths and runs for a restore too.
 
 import { basename, dirname, join } from 'node:path';
+import { isWithin } from '../../../core/paths.ts';
 import type { HostPaths } from '../../../ports/host-files.ts';
 import type { Dependencies } from '../../dependencies.ts';
-import { isAtOrBelow } from '../../overlay/paths.ts';
 
 type Host = Pick<Dependencies, 'hostFiles' | 'settings' | 'archives'>;
 
@@ -27,14 +27,14 @@ export async function findHostPathObstacle(
   const { stateDir, hostRoots = [] } = host.settings;
   for (const directory of [stateDir, host.archives?.directory ?? stateDir]) {
     const own = await resolveRealPath(host, directory);
-    if (realPath === '/' || isAtOrBelow(realPath, own) || isAtOrBelow(own, realPath))
+    if (realPath === '/' || isWithin(realPath, own) || isWithin(own, realPath))
       return {
         reason: 'holds-state',
         detail: `overlaps ${directory}, which belongs to Windlass`,
         help: 'mount a folder that holds only the data of the stack',
       };
   }
-  for (const root of hostRoots) if (isAtOrBelow(realPath, await resolveRealPath(host, root))) return null;
+  for (const root of hostRoots) if (isWithin(realPath, await resolveRealPath(host, root))) return null;
   return {
     reason: 'root-not-allowed',
     detail: 'is not below any of `archives.hostRoots`',

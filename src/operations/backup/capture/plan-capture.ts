@@ -2,13 +2,14 @@
 
 import type { MountCoverage } from '../../../core/archive/coverage.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
 import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
-import { isAtOrBelow, leavesRepository } from '../../overlay/paths.ts';
+import { leavesRepository } from '../../overlay/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
@@ -42,7 +43,7 @@ export async function planCapture(
   const containers = desired.swarm ? [] : await observeProjectContainers(ctx, desired.project);
   // On Swarm, the files and folders of the repository become configs and secrets, so no node has such a path.
   const isSwarmFile = ({ kind, source }: LiveMount): boolean =>
-    desired.swarm !== undefined && kind === 'bind' && isAtOrBelow(source, getStacksDir(ctx.deps.settings.stateDir));
+    desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
   const mounts = listLiveMounts(desired, model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
@@ -101,9 +102,7 @@ function describeHostSecrets({ deps, subject }: CaptureInput, model: string): re
   const isSealed = (path: string): boolean =>
     subject.resolved.hostFiles.some((file) => file.path === path && !leavesRepository(file.repositoryPath ?? ''));
   return listMountSources(model).flatMap(({ kind, path }) =>
-    (kind === 'secret' || kind === 'config') &&
-    !isSealed(path) &&
-    !isAtOrBelow(path, getStacksDir(deps.settings.stateDir))
+    (kind === 'secret' || kind === 'config') && !isSealed(path) && !isWithin(path, getStacksDir(deps.settings.stateDir))
       ? `the ${kind} file ${path} stays on the host`
       : [],
   );

@@ -5,6 +5,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import type { Verdict } from '../../../core/archive/coverage.ts';
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
+import { isWithin } from '../../../core/paths.ts';
 import {
   type BackupDataSource,
   formatSourceGlob,
@@ -41,15 +42,14 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
   // A container may still mount a folder that a generation has replaced. Both would be restored to the same path.
   const binds = input.mounts.filter(
     ({ kind, source }) =>
-      kind === 'bind' && !isAtOrBelow(source, decrypted) && !Object.hasOwn(folders, relative(tree, source)),
+      kind === 'bind' && !isWithin(source, decrypted) && !Object.hasOwn(folders, relative(tree, source)),
   );
   const hostPaths = [...new Set(binds.map(({ source }) => source))];
   const locations = new Map<string, DataLocation>();
   // Sorting puts a folder before the mounts inside it, which its payload holds too.
   for (const hostPath of hostPaths.toSorted()) {
     const mounted = describePath(input, hostPath, binds);
-    const [outerPath, outer] =
-      [...locations].find(([path, { capture }]) => capture && isAtOrBelow(hostPath, path)) ?? [];
+    const [outerPath, outer] = [...locations].find(([path, { capture }]) => capture && isWithin(hostPath, path)) ?? [];
     if (outerPath === undefined || !outer?.capture) {
       locations.set(hostPath, await selectPath(input, mounted));
       continue;
@@ -93,7 +93,7 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
     const location = { kind: 'host', name: `/${relative(copies, hostPath)}` } as const;
     return { type: 'project-path', hostPath, path: relative(tree, hostPath), location, mounts };
   }
-  if (isAtOrBelow(hostPath, tree)) return inRepository('project-path', relative(tree, hostPath));
+  if (isWithin(hostPath, tree)) return inRepository('project-path', relative(tree, hostPath));
   return { type: 'host-path', hostPath, path: hostPath, location: { kind: 'host', name: hostPath }, mounts };
 }
 
@@ -106,7 +106,7 @@ async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPat
   const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
   if (matchesAnyGlob(optOuts, location)) return excluded('excluded', `${location.kind} ${location.name} is excluded`);
   const real = await resolveRealPath(deps, hostPath).catch(() => hostPath);
-  if (real === hostPath || isAtOrBelow(real, await resolveRealPath(deps, outerPath)))
+  if (real === hostPath || isWithin(real, await resolveRealPath(deps, outerPath)))
     return { status: 'captured', reason: 'in-folder', detail: `in the archive as a part of ${outerPath}` };
   return describeLink(mounted, real);
 }
@@ -129,7 +129,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
     ...skip(verdict),
     ...(isWritable && type !== 'host-path' ? { unmovable: verdict.detail } : {}),
   });
-  const isListed = (settings.hostPaths ?? []).some((listed) => isAtOrBelow(hostPath, cleanPath(listed)));
+  const isListed = (settings.hostPaths ?? []).some((listed) => isWithin(hostPath, cleanPath(listed)));
   if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
   const isRead = !isOnHost || (isListed && !matchesAnyGlob(input.optOuts, location));
   const stat = isRead ? await (await getNodePaths(deps)).stat(hostPath) : await tryStat(input, hostPath);
@@ -169,7 +169,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   if (name === null) return leaveOut(describeLink(mounted, real));
 
   const overlapping = input.mounts.filter(
-    ({ kind, source }) => kind === 'bind' && (isAtOrBelow(source, hostPath) || isAtOrBelow(hostPath, source)),
+    ({ kind, source }) => kind === 'bind' && (isWithin(source, hostPath) || isWithin(hostPath, source)),
   );
   // Most files from git lack `:ro` by oversight, and that is no reason to stop their services.
   const isUnchanged =
@@ -214,12 +214,12 @@ async function findPayloadName(input: CaptureInput, mounted: MountedPath, real: 
   const { deps, subject } = input;
   const { type, hostPath, path } = mounted;
   for (const { kind, source, isWritable } of input.mounts)
-    if (kind === 'bind' && isWritable && source !== hostPath && isAtOrBelow(hostPath, source))
+    if (kind === 'bind' && isWritable && source !== hostPath && isWithin(hostPath, source))
       if (real !== join(await resolveRealPath(deps, source), relative(source, hostPath))) return null;
   if (type !== 'project-path') return toPayloadName(path);
   const inTree = relative(await resolveRealPath(deps, getTreeDir(deps.settings.stateDir, subject.stack.name)), real);
   if (inTree === path) return path;
-  const isCommitted = subject.stack.files.some((file) => file.mode === '120000' && isAtOrBelow(path, file.path));
+  const isCommitted = subject.stack.files.some((file) => file.mode === '120000' && isWithin(path, file.path));
   return isCommitted && inTree !== '' && !leavesRepository(inTree) ? inTree : null;
 }
 

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import {
   evaluateEnvFile,
   findUnset,
@@ -12,7 +13,6 @@ import {
 } from '../../../core/render/interpolation.ts';
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
-import { isBelow } from '../../../core/spec/repository-path.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
@@ -63,7 +63,7 @@ export async function readInputFile(
   tracked.inputs.add(path);
   const entry = tracked.get(path);
   const bytes = entry && (await tracked.read(entry.oid));
-  const problem = [...tracked.unusable].find(([unusable]) => isBelow(path, unusable))?.[1];
+  const problem = [...tracked.unusable].find(([unusable]) => isWithin(path, unusable))?.[1];
   if (bytes && problem) throw resolution.invalid(problem);
   if (bytes) return { bytes, isOnHost: false, stagedPath: path };
 

@@ -4,6 +4,7 @@
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { findUnset, interpolate, type Lookup, withoutUnset } from '../../../core/render/interpolation.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { isRemote } from '../../../core/spec/load/compose/scan.ts';
@@ -287,7 +288,7 @@ class InputWalker {
     const { treeDir } = this.#resolution;
     const text = expandHome(expand(written, scope));
     // $PWD expands to a folder below treeDir.
-    const isFromPwd = `${text}/`.startsWith(`${treeDir}/`);
+    const isFromPwd = isWithin(text, treeDir);
     if (!isFromPwd && text.startsWith('/')) return text;
     if (!isFromPwd && scope.base.startsWith('/')) return join(scope.base, text);
     const path = isFromPwd ? resolvePath('', `.${text.slice(treeDir.length)}`) : resolvePath(scope.base, text);

@@ -1,8 +1,9 @@
 // The files that git provides for one stack, and which of them cannot be used.
 import { posix } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
-import { dirname, isBelow, resolvePath } from '../../../core/spec/repository-path.ts';
+import { dirname, resolvePath } from '../../../core/spec/repository-path.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { Source } from '../../../ports/source.ts';
 import type { BlobReader } from '../../source/blob-reader.ts';
@@ -38,7 +39,7 @@ export class TrackedFiles {
 
   /** The file at `path`, or the files below it. */
   list(path: string): readonly TreeEntry[] {
-    return this.#files.filter((entry) => isBelow(entry.path, path));
+    return this.#files.filter((entry) => isWithin(entry.path, path));
   }
 
   /** An oversized blob reads as empty. Like an LFS pointer, it is added to `unusable`. */

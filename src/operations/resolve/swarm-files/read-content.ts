@@ -2,9 +2,9 @@
 import { resolve } from 'node:path';
 import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isWithin } from '../../../core/paths.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import { detectEncryption } from '../../../core/spec/encrypted-file.ts';
-import { isBelow } from '../../../core/spec/repository-path.ts';
 import type { TreeEntry } from '../../../core/state/listing.ts';
 import type { SwarmFileKind } from '../../../core/swarm/desired.ts';
 import { decryptOrBlock } from '../../sops/decrypt.ts';
@@ -79,7 +79,7 @@ export async function readTrackedFile(
 ): Promise<FileContent | null> {
   const bytes = await resolution.tracked.read(oid);
   // The path checks report these.
-  if ([...resolution.tracked.unusable.keys()].some((unusable) => isBelow(path, unusable))) return null;
+  if ([...resolution.tracked.unusable.keys()].some((unusable) => isWithin(path, unusable))) return null;
   return decode(resolution, path, bytes, isSealed ? null : oid, options);
 }
 

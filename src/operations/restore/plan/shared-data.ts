@@ -1,9 +1,9 @@
 // Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
 
 import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import type { PrivateData } from '../../../core/render/private-data.ts';
-import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { ContainerState } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';

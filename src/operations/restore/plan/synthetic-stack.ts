@@ -10,6 +10,7 @@ import {
 import { checkArchivePath } from '../../../core/archive/safe-path.ts';
 import { SEALED_PREFIX } from '../../../core/archive/sealed-path.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import { isHostPort } from '../../../core/render/variant.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument, stringifyDocument } from '../../../core/spec/yaml.ts';
@@ -155,14 +156,14 @@ async function collectStackFiles(
     const entries =
       directory === null
         ? declared.files
-        : live.listing.entries.filter((entry) => entry.path.startsWith(`${directory}/`));
+        : live.listing.entries.filter((entry) => isStrictlyWithin(entry.path, directory));
     const files: SyntheticFile[] = entries.flatMap(({ path, mode, oid }) =>
       mode === '160000' ? [] : [{ path, mode, oid }],
     );
     if (files.length > 0 || declared.layout.kind !== 'app') return files;
     const { name } = declared.layout.app;
     return Object.entries(ctx.deps.settings.bundled).flatMap(([path, text]) =>
-      path.startsWith(`${name}/`) ? [createSyntheticFile(`apps/${path}`, text)] : [],
+      isStrictlyWithin(path, name) ? [createSyntheticFile(`apps/${path}`, text)] : [],
     );
   }
   const name = manifest.app?.name ?? '';
@@ -342,7 +343,7 @@ async function collectProviderFiles(
     const belongsToProvider = (path: string): boolean =>
       path === stack.place.file ||
       ownPaths.has(path) ||
-      (layout.kind === 'app' && path.startsWith(`${layout.app.directory}/`));
+      (layout.kind === 'app' && isStrictlyWithin(path, layout.app.directory));
     for (const { path, mode, oid, isSealed } of snapshot.listing.entries)
       if (mode !== '160000' && belongsToProvider(path))
         files.push({ path, mode, oid, ...(isSealed ? { sealed: {} } : {}) });

@@ -2,7 +2,7 @@
 
 import { isStoredOutsideDocker } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
-import { isWithin } from '../../../core/state/bind-mounts.ts';
+import { isWithin } from '../../../core/paths.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';

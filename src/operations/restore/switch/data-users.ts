@@ -2,7 +2,8 @@
 
 import { ENGINE_UNAVAILABLE_CODES } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
-import { isWithin, listServiceMounts } from '../../../core/state/bind-mounts.ts';
+import { isWithin } from '../../../core/paths.ts';
+import { listServiceMounts } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';

@@ -1,8 +1,8 @@
 // Updates what Windlass knows about the files in the folders that a restore has replaced.
 import { join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
+import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { matchGlob } from '../../../core/spec/glob.ts';
-import { isWithin } from '../../../core/state/bind-mounts.ts';
 import { formatUnownedLine } from '../../../core/state/file-record.ts';
 import type { Written } from '../../../ports/files.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -28,7 +28,7 @@ export async function listDeletedFiles(
   for (const folder of plan.folders) {
     const { exclude = [] } = findFolderPayload(manifest, folder);
     for (const file of listArchivedFiles(plan)) {
-      if (!file.path.startsWith(`${folder.path}/`) || !isSwitched(file.path)) continue;
+      if (!isStrictlyWithin(file.path, folder.path) || !isSwitched(file.path)) continue;
       if (exclude.some((glob) => excludes(glob, file.path.slice(folder.path.length + 1)))) continue;
       // The deploy decides about a file that cannot be checked.
       if (!(await files.exists(join(tree, file.path)).catch(() => true))) records[file.path] = formatUnownedLine(file);

@@ -3,9 +3,9 @@
 import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { matchesResourceHash } from '../../../core/render/desired-digest.ts';
 import { describeDeclaredVolume, type Generation } from '../../../core/render/variant.ts';
-import { isWithin } from '../../../core/state/bind-mounts.ts';
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
@@ -123,13 +123,13 @@ export async function listSwitchTargets(
     // A mount inside the folder that has no payload, such as an excluded media library, keeps its current data.
     const keeps: { path: string }[] = [];
     for (const { path, isReadOnly } of otherMounts) {
-      if (!path.startsWith(`${folder.path}/`) || Object.hasOwn(folder.inner ?? {}, path)) continue;
+      if (!isStrictlyWithin(path, folder.path) || Object.hasOwn(folder.inner ?? {}, path)) continue;
       const inner = path.slice(folder.path.length + 1);
       if (!isReadOnly || !(await deps.files.exists(`${tree}/${folder.to}/${inner}`))) keeps.push({ path: inner });
     }
     // The operator's own env and secret files stay as they are.
     for (const { path, sealed } of live.within === tree ? [] : plan.made.files)
-      if (sealed && path.startsWith(`${folder.path}/`)) keeps.push({ path: path.slice(folder.path.length + 1) });
+      if (sealed && isStrictlyWithin(path, folder.path)) keeps.push({ path: path.slice(folder.path.length + 1) });
     targets.push({
       live,
       staged: { kind: live.kind, path: `${tree}/${folder.to}`, within: tree },
@@ -143,7 +143,7 @@ export async function listSwitchTargets(
 }
 
 const listOutermost = <Entry extends { readonly path: string }>(entries: readonly Entry[]): readonly Entry[] =>
-  entries.filter(({ path }) => !entries.some((outer) => path.startsWith(`${outer.path}/`)));
+  entries.filter(({ path }) => !entries.some((outer) => isStrictlyWithin(path, outer.path)));
 
 const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume): SwitchTarget => ({
   live: { kind: 'volume', name: create.name },

@@ -1,7 +1,8 @@
 // Walks a project's Compose files through `include` and `extends`, and adds every path that they reference to the project.
 
+import { isWithin } from '../../../paths.ts';
 import type { Place } from '../../diagnostic.ts';
-import { dirname, isBelow, join, resolvePath } from '../../repository-path.ts';
+import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Parsed, parseDocuments } from '../../yaml.ts';
 import type { Reading } from '../batch-reads.ts';
 import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from '../diagnostics.ts';
@@ -267,7 +268,7 @@ export class ComposeGraph {
   #addPath(reference: Reference, base: string): void {
     const { place } = reference;
     const path = this.#resolve(literalPrefix(reference.text), reference, base);
-    if (path === null || this.#files.add(path, place) || isBelow(path, this.#files.folder)) return;
+    if (path === null || this.#files.add(path, place) || isWithin(path, this.#files.folder)) return;
     if (!hasVariable(reference)) this.#deferred.push({ reference, base });
   }
 

@@ -1,8 +1,10 @@
 // Collects the repository entries of one Compose project: its folder, and what it references elsewhere.
+
+import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import type { Query, Text, UnusableEntry } from '../../loaded.ts';
-import { dirname, isBelow } from '../../repository-path.ts';
+import { dirname } from '../../repository-path.ts';
 import { inspectTreeEntries } from '../../validate/unsafe-entries.ts';
 import { type Reading, readText } from '../batch-reads.ts';
 import { wholeFile } from '../diagnostics.ts';
@@ -38,7 +40,7 @@ export class ProjectFiles {
   /** Makes `path` part of the project. Returns false if git does not track it. */
   add(path: string, from: Place): boolean {
     const identity = this.tree.identity(path);
-    if (isBelow(path, this.folder)) return identity !== '';
+    if (isWithin(path, this.folder)) return identity !== '';
     this.outside.set(path, identity);
     if (identity === '') {
       // A missing parent folder may come back as a link or a submodule.
@@ -46,7 +48,7 @@ export class ProjectFiles {
         this.outside.set(parent, this.tree.identity(parent));
       return false;
     }
-    const isCovered = this.#skipsCovered && [...this.#added.keys()].some((added) => isBelow(path, added));
+    const isCovered = this.#skipsCovered && [...this.#added.keys()].some((added) => isWithin(path, added));
     if (!isCovered && !this.#added.has(path)) this.#added.set(path, this.#findOrigin(from));
     return true;
   }
@@ -96,7 +98,7 @@ export class ProjectFiles {
       pending = [];
       for (const { link, target } of inspected.targets) {
         links.push({ link, target });
-        if (!isBelow(target, folder) && !this.#added.has(target) && this.add(target, wholeFile(link)))
+        if (!isWithin(target, folder) && !this.#added.has(target) && this.add(target, wholeFile(link)))
           pending.push(target);
       }
     }
@@ -116,8 +118,8 @@ export class ProjectFiles {
 
   /** The reference inside the folder that leads to a place outside it. */
   #findOrigin(place: Place): Place {
-    if (isBelow(place.file, this.folder)) return place;
-    for (const [path, origin] of this.#added) if (isBelow(place.file, path)) return origin;
+    if (isWithin(place.file, this.folder)) return place;
+    for (const [path, origin] of this.#added) if (isWithin(place.file, path)) return origin;
     return place;
   }
 
@@ -142,7 +144,7 @@ function withLinkedPaths(
   for (const { path, diagnostic } of byPath.values()) {
     if (byPath.size >= MAX_UNUSABLE_PATHS) break;
     for (const { link, target } of links) {
-      if (isBelow(path, link) || !(isBelow(target, path) || isBelow(path, target))) continue;
+      if (isWithin(path, link) || !(isWithin(target, path) || isWithin(path, target))) continue;
       const alias = target === '' ? `${link}/${path}` : link + path.slice(target.length);
       if (!byPath.has(alias)) byPath.set(alias, { path: alias, diagnostic });
     }

@@ -1,9 +1,11 @@
 // Reads one plain Compose project: its files, profiles and name, chosen as `docker compose` chooses them.
+
+import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import { splitEnvList } from '../../dotenv.ts';
 import type { Layout, UnusableEntry } from '../../loaded.ts';
-import { dirname, isBelow, join, resolvePath } from '../../repository-path.ts';
+import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Reading, readText } from '../batch-reads.ts';
 import type { LoadContext } from '../context.ts';
 import { isMissing, wholeFile } from '../diagnostics.ts';
@@ -111,7 +113,7 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
   yield* graph.walkDeferred(environment, directory, name);
   const collected = yield* files.collect();
   for (const { path, diagnostic } of collected.unusable) {
-    if ([...files.readPaths].some((read) => isBelow(read, path))) files.diagnostics.push(diagnostic);
+    if ([...files.readPaths].some((read) => isWithin(read, path))) files.diagnostics.push(diagnostic);
     else if (path === dotenvPath && !options.envFiles)
       files.diagnostics.push({
         ...diagnostic,
