@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util';
 import type { Clone } from '../app/clone/clone-service.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import { oneLine } from '../core/escape-text.ts';
+import { getErrorMessage } from '../core/fault.ts';
 import type { Checkout } from '../core/init/checkout.ts';
 import { findClosestMatch } from '../core/spec/suggest.ts';
 import { UsageError } from '../core/usage-error.ts';
@@ -214,7 +215,7 @@ function parse(command: Command, rest: readonly string[]): { readonly flags: Fla
     const { values, positionals } = parseArgs({ args: [...rest], options, allowPositionals: true, strict: true });
     return { flags: values as Flags, args: positionals };
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = getErrorMessage(error);
     const help = `windlass ${command.path.join(' ')} --help`;
     const flag = /'(--?[^'\s,]+)/.exec(message)?.[1] ?? '';
     if (/^Unknown option/.test(message)) throw new UsageError(describeUnknownFlag(flag, known, help));

@@ -387,5 +387,9 @@ export class Fault extends Error {
 /** Returns a Fault unchanged, and wraps any other thrown value in one with the code `fallback`. */
 export function asFault(error: unknown, fallback: FaultCode): Fault {
   if (error instanceof Fault) return error;
-  return new Fault(fallback, error instanceof Error ? error.message : String(error), { cause: error });
+  return new Fault(fallback, getErrorMessage(error), { cause: error });
+}
+
+export function getErrorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,6 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
+
+import { getErrorMessage } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
@@ -10,7 +12,7 @@ import { type ActionContext, type ActionOutcome, cancelled, failed, halted, skip
 import { runAction } from './registry.ts';
 import { reapplyCounts, scaleService } from './replica-counts.ts';
 import { resolveRef } from './resolve-ref.ts';
-import { getErrorMessage, type HookSession, INTERRUPTED } from './session.ts';
+import { type HookSession, INTERRUPTED } from './session.ts';
 
 export class ActionRunner {
   readonly #session: HookSession;

@@ -1,4 +1,6 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
+
+import { getErrorMessage } from '../core/fault.ts';
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { replaceTokens } from '../core/render/secrets/token.ts';
@@ -121,8 +123,10 @@ async function stopJob(ctx: ActionContext, kill: (signal: AbortSignal) => Promis
       work: (signal) => retryDuringOutage(ctx, signal, () => kill(signal)),
     });
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new StillRunningError(`the job could not be stopped and may still be running: ${reason}`, error);
+    throw new StillRunningError(
+      `the job could not be stopped and may still be running: ${getErrorMessage(error)}`,
+      error,
+    );
   }
 }
 

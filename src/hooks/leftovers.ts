@@ -1,10 +1,12 @@
 // Tracks and stops jobs and commands that outlived a timeout or a controller crash.
+
+import { getErrorMessage } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
 import { computeRetryDelayMs } from './engine-outage.ts';
 import { classifyLeftover } from './registry.ts';
-import { getErrorMessage, type HookSession } from './session.ts';
+import type { HookSession } from './session.ts';
 
 export function recordLeftover(session: HookSession, action: HookAction, attempt: number): void {
   session.update({ leftovers: [...session.state.leftovers, { actionId: action.id, attempt }] });

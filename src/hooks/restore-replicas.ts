@@ -1,11 +1,11 @@
 // Restores the replica counts that a hook run changed. Counts that were changed externally are reported and kept.
-import { Fault } from '../core/fault.ts';
+import { Fault, getErrorMessage } from '../core/fault.ts';
 import type { UnrestoredService } from '../core/hook/run-state.ts';
 import { withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, isEngineOutage } from './engine-outage.ts';
 import { stopLeftovers } from './leftovers.ts';
 import { isWithin, reportExternalChange, setCaptured } from './replica-counts.ts';
-import { getErrorMessage, type HookSession } from './session.ts';
+import type { HookSession } from './session.ts';
 
 /**
  * Returns false if a service could not be restored or a job could not be stopped. The session state has the details.

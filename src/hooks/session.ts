@@ -1,4 +1,6 @@
 // Holds the state of one hook run and writes it to the journal.
+
+import { getErrorMessage } from '../core/fault.ts';
 import { flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';
 import { type HookState, runKey } from '../core/hook/run-state.ts';
@@ -121,8 +123,4 @@ export class HookSession {
     if (last?.result === outcome) return last.message === '' ? last.name : `${last.name}: ${last.message}`;
     return this.#state.resumes > 0 ? INTERRUPTED : '';
   }
-}
-
-export function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

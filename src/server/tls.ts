@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerOptions } from 'node:https';
 import { createSecureContext } from 'node:tls';
-import { Fault } from '../core/fault.ts';
+import { Fault, getErrorMessage } from '../core/fault.ts';
 import type { SecretReporting } from './secret-reader.ts';
 import type { TlsSettings } from './settings.ts';
 
@@ -22,7 +22,7 @@ export function createTlsServer(tls: TlsSettings, options: ServerOptions, { log,
     return true;
   };
   const describe = (error: unknown): string =>
-    `cannot load the certificate ${tls.certFile} with the key ${tls.keyFile}: ${(error as Error).message}`;
+    `cannot load the certificate ${tls.certFile} with the key ${tls.keyFile}: ${getErrorMessage(error)}`;
   try {
     loadIfChanged();
   } catch (error) {

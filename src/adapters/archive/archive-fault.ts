@@ -1,5 +1,5 @@
 // Converts file system and SQLite errors of an archive store to Faults.
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 
 const NO_SPACE: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
 
@@ -10,7 +10,7 @@ export function asArchiveFault(error: unknown, summary: string): Fault {
   if (error instanceof Fault) return error;
   // 13 is SQLITE_FULL.
   const code = (error as { errcode?: number } | null)?.errcode === 13 ? 'ENOSPC' : getErrnoCode(error);
-  const message = error instanceof Error ? error.message : String(error);
+  const message = getErrorMessage(error);
   if (NO_SPACE.has(code)) return new Fault('ARCHIVE_NO_SPACE', `${summary}: no space left on device`, { cause: error });
   return new Fault('ARCHIVE_FAILED', `${summary}: ${message}`, { cause: error });
 }

@@ -1,5 +1,5 @@
 // Turns file system errors into Faults that name the project folder and the path.
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { PathBlockedError } from './open-folder.ts';
 
 /** An entry in git that is unsafe to write, such as a link that leaves the folder. */
@@ -26,12 +26,7 @@ export function asFilesFault(directory: string, error: unknown, signal: AbortSig
     );
   }
   const { code, path } = error as NodeJS.ErrnoException;
-  const reason =
-    code === 'ENOSPC' || code === 'EDQUOT'
-      ? 'the disk is full'
-      : error instanceof Error
-        ? error.message
-        : String(error);
+  const reason = code === 'ENOSPC' || code === 'EDQUOT' ? 'the disk is full' : getErrorMessage(error);
   const message = reason.replaceAll(/\/proc\/self\/fd\/\d+/g, directory);
   return new Fault('FILES_FAILED', `${directory}: ${message}`, {
     data: { directory, ...(path === undefined ? {} : { path: path.replace(/^\/proc\/self\/fd\/\d+/, directory) }) },

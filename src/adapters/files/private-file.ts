@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import type { Fault } from '../../core/fault.ts';
+import { type Fault, getErrorMessage } from '../../core/fault.ts';
 import { fsyncDirectory } from './fsync-directory.ts';
 
 const MAX_BYTES = 64 * 1024;
@@ -75,5 +75,3 @@ export function createPrivateFile(path: string, text: string, createFault: Priva
 }
 
 const getErrorCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code;
-
-const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { link, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 
 /** Throws USAGE if `path` exists and FILES_FAILED on a disk error. Errors from `source` are rethrown. */
 export async function writeStreamAtomically(
@@ -33,7 +33,7 @@ export async function writeStreamAtomically(
     const { code } = error as { code?: string };
     if (code === 'EEXIST') throw new Fault('USAGE', `${path} already exists; choose another file name`);
     if (error instanceof Fault || code === undefined) throw error;
-    throw new Fault('FILES_FAILED', `cannot write ${path}: ${(error as Error).message}`, { cause: error });
+    throw new Fault('FILES_FAILED', `cannot write ${path}: ${getErrorMessage(error)}`, { cause: error });
   } finally {
     await rm(partialPath, { force: true });
   }
@@ -52,6 +52,6 @@ export async function* streamRegularFile(path: string): AsyncGenerator<Uint8Arra
     }
   } catch (error) {
     if (error instanceof Fault || typeof (error as { code?: string }).code !== 'string') throw error;
-    throw new Fault('FILES_FAILED', `cannot read ${path}: ${(error as Error).message}`, { cause: error });
+    throw new Fault('FILES_FAILED', `cannot read ${path}: ${getErrorMessage(error)}`, { cause: error });
   }
 }

@@ -1,5 +1,5 @@
 // Maps git's error output to Faults. The first matching pattern wins.
-import { Fault, type FaultCode } from '../../core/fault.ts';
+import { Fault, type FaultCode, getErrorMessage } from '../../core/fault.ts';
 import { ProcessError } from '../process/run.ts';
 
 interface ErrorRule {
@@ -107,8 +107,7 @@ export function toFetchFault(source: string, stderr: string): Fault {
 export function toGitProcessFault(source: string, error: unknown): Fault {
   if (error instanceof Fault) return error;
   if (!(error instanceof ProcessError)) {
-    const message = error instanceof Error ? error.message : String(error);
-    return new Fault('GIT_UNREACHABLE', `${source}: ${message}`, { cause: error });
+    return new Fault('GIT_UNREACHABLE', `${source}: ${getErrorMessage(error)}`, { cause: error });
   }
   const data = { source, said: summarise(error.stderr) };
   switch (error.kind) {

@@ -1,7 +1,7 @@
 // The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
 
 import { Semaphore } from '../../core/async/concurrency.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../ports/source.ts';
@@ -226,8 +226,9 @@ class GitSource implements Source {
     this.#ready ??= this.#openOnce().catch((error: unknown) => {
       this.#ready = null;
       if (error instanceof Fault) throw error;
-      const message = error instanceof Error ? error.message : String(error);
-      throw new Fault('FILES_FAILED', `cannot open the mirror of ${this.spec.name}: ${message}`, { cause: error });
+      throw new Fault('FILES_FAILED', `cannot open the mirror of ${this.spec.name}: ${getErrorMessage(error)}`, {
+        cause: error,
+      });
     });
     return this.#ready;
   }

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import type { TarEntry, TarSummary } from '../../core/archive/tar-listing.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { PayloadTarget, PayloadWritten, WritePayloadOptions } from '../../ports/payloads.ts';
 import { toAbortFault } from '../docker/api/client.ts';
 import { mapPayloadError } from './payload-errors.ts';
@@ -198,5 +198,3 @@ function listEngineApiLosses({ holds }: TarSummary): string[] {
 
 const normalizeRoot = (root: PayloadRecord['root']) =>
   root === null ? null : { uid: root.uid, gid: root.gid, mode: root.mode };
-
-const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));

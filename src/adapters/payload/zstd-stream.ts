@@ -1,7 +1,7 @@
 // Compresses and decompresses zstd streams in constant memory. The output does not depend on how the input is chunked.
 import { pipeline, type Transform } from 'node:stream';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { collectBuffers } from '../process/collect-buffers.ts';
 
 const BLOCK_BYTES = 256 * 1024;
@@ -44,7 +44,7 @@ export async function* decompressZstd(blob: AsyncIterable<Uint8Array>, maxBytes:
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code ?? '';
     if (!/^(?:ZSTD_|Z_|ERR_ZSTD)/.test(code)) throw cause;
-    throw new Fault('PAYLOAD_CORRUPT', `the stored payload cannot be decompressed: ${(cause as Error).message}`, {
+    throw new Fault('PAYLOAD_CORRUPT', `the stored payload cannot be decompressed: ${getErrorMessage(cause)}`, {
       data: { rule: 'ZSTD' },
       cause,
     });

@@ -1,7 +1,7 @@
 // Maps SQLite result codes and file system errors to Faults.
 import { accessSync, constants, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 
 /** With less free space, the disk counts as full: a database page and its log entry may not fit. */
 const MIN_FREE_BYTES = 64 * 1024;
@@ -61,7 +61,7 @@ export function withSqliteFaults<T>(path: string, work: () => T): T {
     return work();
   } catch (error) {
     if (error instanceof Fault) throw error;
-    const message = error instanceof Error ? error.message : String(error);
+    const message = getErrorMessage(error);
     switch (getSqliteCode(error)) {
       case SQLITE.corrupt:
       case SQLITE.notadb:

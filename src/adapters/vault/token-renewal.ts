@@ -1,5 +1,5 @@
 // Renews the vault token in the background, so that it does not expire while no secret is read.
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { openVaultClient, type VaultConnection } from './http-client.ts';
 
@@ -75,7 +75,7 @@ export function createTokenRenewal(connection: VaultConnection, clock: Clock): T
       }
       if (clock.nowMs() >= lease.renewAtMs) await renew(lease);
     } catch (error) {
-      setWarning(`cannot renew the vault token: ${error instanceof Error ? error.message : String(error)}`);
+      setWarning(`cannot renew the vault token: ${getErrorMessage(error)}`);
       if (lease !== null && clock.nowMs() >= lease.renewAtMs)
         lease.renewAtMs = clock.nowMs() + getRetryDelay(lease, error, clock.nowMs());
     }

@@ -1,4 +1,6 @@
 // Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
+
+import { getErrorMessage } from '../../core/fault.ts';
 import { clear, type Draft, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
 import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
 import { plural } from '../../core/plural.ts';
@@ -129,7 +131,7 @@ export class Collector {
       return result;
     } catch (error) {
       if (!this.#problems.has(key)) this.#scope.reporter.logInternalError(`notify: reading ${subject}`, error);
-      const message = `${error instanceof Error ? error.message : error}\nrun \`windlass doctor\``;
+      const message = `${getErrorMessage(error)}\nrun \`windlass doctor\``;
       const content = { topic: 'notify', reason: 'StateUnreadable', title: `${subject} cannot be read`, message };
       findings.set(key, failing({ ...content, level: 'error' }, UNREADABLE_DELAY_MS));
       return null;

@@ -1,6 +1,6 @@
 // Packs project files into plain tar files, so that thousands of them need only a few blobs.
 import { hash } from 'node:crypto';
-import { Fault } from '../fault.ts';
+import { Fault, getErrorMessage } from '../fault.ts';
 import type { FileRecord } from './manifest.ts';
 import { BLOCK_BYTES, hasValidChecksum, parsePaxRecords, readNumberField, readTextField } from './tar-header.ts';
 import { encodePaxHeader, encodeTarHeader, getTarPadding, MAX_TAR_NAME_BYTES, TAR_END_MARKER } from './tar-writer.ts';
@@ -62,7 +62,7 @@ export function unpackFiles(pack: Buffer): readonly PackedFile[] {
   try {
     return readEntries(pack);
   } catch (error) {
-    throw new Fault('ARCHIVE_INVALID', `a pack of project files is malformed: ${(error as Error).message}`, {
+    throw new Fault('ARCHIVE_INVALID', `a pack of project files is malformed: ${getErrorMessage(error)}`, {
       cause: error,
     });
   }

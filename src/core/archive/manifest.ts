@@ -1,7 +1,7 @@
 // Encodes and parses archive manifests: canonical JSON whose SHA-256 is the archive ID. Input is untrusted.
 
 import { type Static, type TSchema, Type } from 'typebox';
-import { Fault } from '../fault.ts';
+import { Fault, getErrorMessage } from '../fault.ts';
 import { mapOf, oneOf, Port, strict } from '../spec/kinds/common.ts';
 import { QUIESCE } from '../spec/kinds/stack.ts';
 import { BOOTS } from '../spec/restore-boot.ts';
@@ -429,7 +429,7 @@ function parseCanonicalJson(bytes: Uint8Array): object {
     // Duplicate keys or alternative encodings would let two parsers read different content from one archive ID.
     if (!Buffer.from(canonicalBytes(value)).equals(bytes)) throw new Error('not in canonical form');
   } catch (error) {
-    throw new Fault('ARCHIVE_INVALID', `the manifest is not canonical JSON: ${(error as Error).message.slice(0, 200)}`);
+    throw new Fault('ARCHIVE_INVALID', `the manifest is not canonical JSON: ${getErrorMessage(error).slice(0, 200)}`);
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new Fault('ARCHIVE_INVALID', 'not a Windlass archive manifest: expected a JSON object');

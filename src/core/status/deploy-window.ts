@@ -1,6 +1,7 @@
 // Checks whether a deploy window is open. A window lasts its duration in elapsed time, even across a daylight saving
 // change.
 import { Cron } from 'croner';
+import { getErrorMessage } from '../fault.ts';
 
 export interface DeployWindow {
   /** The cron expression for the times at which the window opens. */
@@ -38,7 +39,7 @@ export function validateWindow(window: DeployWindow): string | null {
     parseWindow(window);
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message.replace(/^CronPattern: /, '') : String(error);
+    return getErrorMessage(error).replace(/^CronPattern: /, '');
   }
 }
 

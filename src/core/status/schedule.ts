@@ -1,5 +1,6 @@
 // Evaluates cron schedules, by default in UTC. However many runs were missed, only one is due.
 import { Cron } from 'croner';
+import { getErrorMessage } from '../fault.ts';
 
 export interface ZonedSchedule {
   readonly cron: string;
@@ -32,7 +33,7 @@ export function validateSchedule(schedule: string, atMs = 0): string | null {
   try {
     return nextRunMs(schedule, atMs) === null ? 'the schedule never fires' : null;
   } catch (error) {
-    return error instanceof Error ? error.message.replace(/^CronPattern: /, '') : String(error);
+    return getErrorMessage(error).replace(/^CronPattern: /, '');
   }
 }
 

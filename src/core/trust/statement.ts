@@ -1,6 +1,7 @@
 // Parses, verifies and formats statements: signed commits or tags whose eight trailers state the signer's intent.
 
 import { toSafeLine } from '../escape-text.ts';
+import { getErrorMessage } from '../fault.ts';
 import { formatInstant, parseInstant } from '../spec/kinds/request.ts';
 import type { IgnoredCode, StatementRefusalCode } from './authorisation-codes.ts';
 import { decodeUtf8 } from './policy/policy-file.ts';
@@ -195,7 +196,7 @@ export function parseStatement(object: Pick<RawGitObject, 'type' | 'bytes'>): St
       return { kind: 'refused', reason: 'object-too-large', detail: `${bytes.length} bytes` };
     return { kind: 'claims', claims: trailers.claims, carrier: parsed.object.kind, datedMs: person.seconds * 1000 };
   } catch (error) {
-    return { kind: 'refused', reason: 'internal-error', detail: error instanceof Error ? error.message : '' };
+    return { kind: 'refused', reason: 'internal-error', detail: getErrorMessage(error) };
   }
 }
 
@@ -291,7 +292,7 @@ export function verifyStatement(
       };
       return { kind: 'statement', statement, verifiedByPolicy: signers.sha256, verifiedAtMs: now.getTime() };
     })
-    .catch((error: unknown) => refuse('internal-error', error instanceof Error ? error.message : ''));
+    .catch((error: unknown) => refuse('internal-error', getErrorMessage(error)));
 }
 
 /** Formats a statement's message for `git commit -F` or `git tag -F`. Throws if any field is invalid. */

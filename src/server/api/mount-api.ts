@@ -1,7 +1,7 @@
 // Serves the route table: validates each request, bounds expensive reads and records actions.
 import type { App } from '../../app/app.ts';
 import type { AddressOptions } from '../../app/stacks/address.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { STACK_ADDRESS } from '../../core/state/stack-address.ts';
 import type { RequestContext, Router, ServerContext } from '../context.ts';
 import { HttpError, refuseBusy } from '../errors.ts';
@@ -141,7 +141,7 @@ class Api {
       await record();
       return await handle().catch(async (error: unknown) => {
         // The client may be gone. The action's own error matters more than one of storing it.
-        await record(error instanceof Error ? error.message : String(error)).catch(() => {});
+        await record(getErrorMessage(error)).catch(() => {});
         throw error;
       });
     } finally {

@@ -1,7 +1,7 @@
 // Manages one SFTP connection, which is opened on demand and closed when idle. Every request has a deadline, and a
 // server with an unknown host key is rejected.
 import type { Client, ConnectConfig, SFTPWrapper } from 'ssh2';
-import { asFault, Fault } from '../../../core/fault.ts';
+import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { TransientError, withDeadline } from '../remote/retry.ts';
 import { fingerprintHostKey, type HostKeys } from './sftp-host-key.ts';
 
@@ -247,7 +247,7 @@ function sendRequest<T>(session: Session, request: SftpRequest<T>): Promise<T> {
       });
     } catch (error) {
       // ssh2 throws synchronously for an extension that the server did not advertise.
-      fail(new SftpStatusError(SFTP_STATUS.unsupported, (error as Error).message));
+      fail(new SftpStatusError(SFTP_STATUS.unsupported, getErrorMessage(error)));
     }
   });
 }

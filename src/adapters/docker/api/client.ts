@@ -5,7 +5,7 @@ import https from 'node:https';
 import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
-import { asFault, Fault } from '../../../core/fault.ts';
+import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import { isOlderVersion } from '../older-version.ts';
 import {
@@ -118,7 +118,7 @@ export function openApiClient(
     }
     if (error instanceof Fault) return error;
     const code = (error as NodeJS.ErrnoException).code ?? '';
-    const message = error instanceof Error ? error.message : String(error);
+    const message = getErrorMessage(error);
     if (!CONNECTION_ERROR_CODES.has(code) && !isTlsErrorCode(code) && !/socket hang up|aborted/.test(message))
       return asFault(error, 'ENGINE_REFUSED');
     negotiated = null;

@@ -2,7 +2,7 @@
 // and fails fast while the node is down.
 
 import type { Socket } from 'node:net';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
 import { SshError } from '../ssh/ssh-errors.ts';
@@ -219,7 +219,7 @@ export class EngineConnection implements EngineGate {
   async #explain(error: unknown): Promise<unknown> {
     const cause = (error instanceof Fault && (await this.#route.tunnel?.explainFailure())) || error;
     if (cause instanceof SshError) return createUnreachableFault(this.host, cause.message, { problem: cause.problem });
-    if (!(cause instanceof Fault)) return createUnreachableFault(this.host, (cause as Error).message);
+    if (!(cause instanceof Fault)) return createUnreachableFault(this.host, getErrorMessage(cause));
     if (cause.code !== 'ENGINE_TIMEOUT' || !this.#isRemote()) return cause;
     return createUnreachableFault(this.host, `no answer within ${this.#limits.remoteProbeMs / 1000} seconds`);
   }

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import type { EngineHost } from './endpoint.ts';
 
 const MAX_PEM_BYTES = 1024 * 1024;
@@ -26,10 +26,9 @@ export function readTlsOptions({ url, certificates, node = 'local' }: EngineHost
     const client = hasClientCertificate ? { cert: read('cert.pem'), key: read('key.pem') } : {};
     return { secureContext: createSecureContext({ ca: read('ca.pem'), ...client }) };
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
     throw new Fault(
       'ENGINE_UNREACHABLE',
-      `cannot load the TLS certificates for ${url} from ${certificates}: ${reason}. Set nodes.${node}.tlsDirectory to a directory with ca.pem, cert.pem and key.pem`,
+      `cannot load the TLS certificates for ${url} from ${certificates}: ${getErrorMessage(cause)}. Set nodes.${node}.tlsDirectory to a directory with ca.pem, cert.pem and key.pem`,
       { data: { host: url, directory: certificates }, cause },
     );
   }

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import type { Readable } from 'node:stream';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { redactor } from '../../process/redact.ts';
 import { buildAuthorizationHeader, type Credentials } from '../git-command.ts';
 import type { RemoteRefs } from '../tracked-ref.ts';
@@ -85,7 +85,7 @@ function toFault(source: string, error: unknown, signal: AbortSignal): Fault {
     if (signal.reason instanceof Fault) return signal.reason;
     return new Fault('CANCELLED', `${source}: the fetch was cancelled`, { cause: signal.reason });
   }
-  const message = redactor.redact(error instanceof Error ? error.message : String(error));
+  const message = redactor.redact(getErrorMessage(error));
   const code = error instanceof Error && 'code' in error ? error.code : '';
   if (code === 'HttpError' && /\b40[13]\b/.test(message)) {
     return new Fault('GIT_AUTH', `${source}: authentication failed (${message})`, { data: { source } });

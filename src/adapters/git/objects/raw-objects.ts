@@ -2,7 +2,7 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { ProcessError } from '../../process/process-error.ts';
 import { type FallbackReader, InProcessReader } from './in-process-reader.ts';
 import { InvalidObjectError } from './object-reader.ts';
@@ -116,7 +116,7 @@ function openRepository(directory: string): Repository | RevisionError {
     const objects = new InProcessReader(commonDir, { maxPackBytes: MAX_PACK_BYTES, open: () => openClient(commonDir) });
     return { gitDir, commonDir, objects };
   } catch (error) {
-    return new RevisionError('unreadable-repository', error instanceof Error ? error.message : String(error));
+    return new RevisionError('unreadable-repository', getErrorMessage(error));
   }
 }
 
@@ -255,7 +255,7 @@ async function readRaw(repository: Repository, oid: string): Promise<RawObject> 
 function describeError(error: unknown): string {
   if (error instanceof ProcessError && error.kind === 'missing')
     return 'a pack is damaged or too large to read in memory; install git to read it';
-  return error instanceof Error ? error.message : String(error);
+  return getErrorMessage(error);
 }
 
 async function peelTags(repository: Repository, oid: string): Promise<string> {

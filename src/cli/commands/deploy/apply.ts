@@ -1,6 +1,7 @@
 // `windlass apply`: shows the plan, asks for confirmation and deploys. A stale saved plan is rejected.
 import { readFile, stat } from 'node:fs/promises';
 import type { SavedPlan } from '../../../app/deployments/saved-plan.ts';
+import { getErrorMessage } from '../../../core/fault.ts';
 import { plural } from '../../../core/plural.ts';
 import { STACK_ADDRESS } from '../../../core/state/stack-address.ts';
 import { UsageError } from '../../../core/usage-error.ts';
@@ -108,7 +109,7 @@ async function readPlan(file: string): Promise<SavedPlan> {
   } catch (error) {
     if (error instanceof UsageError) throw error;
     throw new UsageError(
-      `cannot read the plan ${file}: ${error instanceof Error ? error.message : String(error)}\n  help     create it with \`windlass plan --out ${file}\`, or pass a stack name to apply one stack`,
+      `cannot read the plan ${file}: ${getErrorMessage(error)}\n  help     create it with \`windlass plan --out ${file}\`, or pass a stack name to apply one stack`,
     );
   }
   try {

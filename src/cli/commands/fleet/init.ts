@@ -2,6 +2,7 @@
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { escapeInvisible } from '../../../core/escape-text.ts';
+import { getErrorMessage } from '../../../core/fault.ts';
 import type { Checkout } from '../../../core/init/checkout.ts';
 import type { InitPlan } from '../../../core/init/plan-init.ts';
 import { STARTER_FILES } from '../../../core/init/starter.ts';
@@ -106,7 +107,7 @@ function createFiles(folder: string, files: readonly (readonly [string, string])
       created.push(path);
     } catch (error) {
       for (const createdPath of created) rmSync(createdPath);
-      throw new UsageError(`cannot create ${path}: ${(error as Error).message}; nothing was written`);
+      throw new UsageError(`cannot create ${path}: ${getErrorMessage(error)}; nothing was written`);
     }
   }
 }

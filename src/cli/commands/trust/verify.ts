@@ -2,6 +2,7 @@
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
+import { getErrorMessage } from '../../../core/fault.ts';
 import type { RevVerification } from '../../../core/trust/signature/verify-revs.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, textFlag } from '../../command.ts';
@@ -90,7 +91,7 @@ async function readKeyFile(flag: string, file: string | undefined): Promise<Buff
   try {
     return await readRegularFile(file, MAX_KEY_FILE_BYTES);
   } catch (error) {
-    const reason = (error as NodeJS.ErrnoException).code ?? (error instanceof Error ? error.message : String(error));
+    const reason = (error as NodeJS.ErrnoException).code ?? getErrorMessage(error);
     throw new UsageError(`--${flag} ${file} cannot be read: ${reason}`);
   }
 }
@@ -120,7 +121,7 @@ async function readRevoked(io: Io, file: string | undefined): Promise<Buffer | n
   try {
     return await readKeyFile('revoked', file);
   } catch (error) {
-    io.log(`${io.stderrPainter.paint('red', 'error')}: ${(error as Error).message}; every signature is refused`);
+    io.log(`${io.stderrPainter.paint('red', 'error')}: ${getErrorMessage(error)}; every signature is refused`);
     return null;
   }
 }

@@ -1,5 +1,6 @@
 // Renders Jinja templates in a sandbox: no host access, undefined names are errors, and work and output are limited.
 import { createRequire } from 'node:module';
+import { getErrorMessage } from '../../fault.ts';
 
 let library: typeof import('minijinja-js') | undefined;
 
@@ -38,7 +39,7 @@ export function renderTemplate(template: string, context: Readonly<Record<string
     // An environment that panicked cannot be freed, so its memory leaks.
     if (!isPanic) environment.free();
     if (isPanic) return { error: 'the template needs too much memory', line: 0 };
-    const message = error instanceof Error ? error.message : String(error);
+    const message = getErrorMessage(error);
     const firstLine = message.split('\n')[0] ?? message;
     const position = /\(in template:(\d+)\)/.exec(firstLine);
     const reason = firstLine.replace(/ ?\(in template:\d+\)/, '');

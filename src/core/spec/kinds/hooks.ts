@@ -1,5 +1,6 @@
 // The schema of hook phases and actions, and the rules for which action may run in which phase.
 import { type Static, Type } from 'typebox';
+import { getErrorMessage } from '../../fault.ts';
 import { splitCommand } from '../../hook/split-command.ts';
 import { RUNTIME_SCHEMES } from '../ref.ts';
 import {
@@ -272,7 +273,7 @@ export function checkHookCommand(command: string | readonly string[] | undefined
   try {
     return splitCommand(command).length === 0 ? 'expected a command that is not empty' : null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return getErrorMessage(error);
   }
 }
 

@@ -1,5 +1,6 @@
 // Loads openpgp.js lazily and uses it only for the cryptography of single packets. It is asynchronous but does no I/O.
 
+import { getErrorMessage } from '../../fault.ts';
 import { bitLength } from '../ssh/ssh-key.ts';
 import { fingerprintV4, type SignatureFields } from './openpgp-packet.ts';
 
@@ -82,7 +83,7 @@ export async function verifyPacket(
     await packet.verify(key.packet, fields.type, data, null, true, config);
     return 'good';
   } catch (error) {
-    const message = error instanceof Error ? error.message : '';
+    const message = getErrorMessage(error);
     return /^(Signed digest did not match|Signature verification failed|Signature was not issued)/.test(message)
       ? 'bad'
       : 'unsupported';

@@ -1,4 +1,6 @@
 // Loads an OpenPGP keyring and verifies each key's self-signatures, subkey bindings and revocations once.
+
+import { getErrorMessage } from '../../fault.ts';
 import type { TrustProblem } from '../ssh/allowed-signers.ts';
 import {
   HASH_ALGORITHMS,
@@ -89,7 +91,7 @@ export async function loadKeyring(content: Uint8Array, fileName: string): Promis
       keys.push(key);
       if (key.unusable !== null) addProblem(key.primary.fingerprint, key.unusable);
     } catch (error) {
-      addProblem(fingerprintV4(block.primary), error instanceof Error ? error.message : 'unreadable');
+      addProblem(fingerprintV4(block.primary), getErrorMessage(error));
     }
   }
   return { keys, problems, unusableFingerprints, library: openpgp };

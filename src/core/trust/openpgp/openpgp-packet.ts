@@ -1,6 +1,7 @@
 // Parses OpenPGP packets, keyrings and version 4 signature fields (RFC 4880) without verifying them.
 
 import { createHash } from 'node:crypto';
+import { getErrorMessage } from '../../fault.ts';
 import { decodePgpBody } from '../signature/armor.ts';
 import { Refusal } from '../signature/refusal.ts';
 
@@ -220,7 +221,7 @@ export function readKeyring(content: Uint8Array): KeyringPackets {
     for (const sequence of splitKeyring(bytes)) groupPackets(splitPackets(sequence), blocks, loose);
     return { blocks, loose };
   } catch (error) {
-    throw new Refusal('bad-keyring', error instanceof Error ? error.message : 'unreadable');
+    throw new Refusal('bad-keyring', getErrorMessage(error));
   }
 }
 

@@ -1,5 +1,6 @@
 // Verifies a detached OpenPGP signature against a keyring: type, dates, expiry, revocation, key flags and binding.
 
+import { getErrorMessage } from '../../fault.ts';
 import { Refusal } from '../signature/refusal.ts';
 import type { ReasonCode, RefusalCode } from '../signature/signature-reasons.ts';
 import { DSA, HASH_ALGORITHMS, isIssuedBy, KEY_ALGORITHMS, type KeyMaterial, verifyPacket } from './openpgp-crypto.ts';
@@ -60,7 +61,7 @@ function readSingleSignature(bytes: Buffer): SignatureFields {
   try {
     packets = splitPackets(bytes);
   } catch (error) {
-    throw new Refusal('malformed-openpgp', error instanceof Error ? error.message : '');
+    throw new Refusal('malformed-openpgp', getErrorMessage(error));
   }
   const [first] = packets;
   if (!first) throw new Refusal('malformed-openpgp', 'empty');
@@ -71,7 +72,7 @@ function readSingleSignature(bytes: Buffer): SignatureFields {
   try {
     return readSignature(first.body);
   } catch (error) {
-    throw new Refusal('malformed-openpgp', error instanceof Error ? error.message : '');
+    throw new Refusal('malformed-openpgp', getErrorMessage(error));
   }
 }
 

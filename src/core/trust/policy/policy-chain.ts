@@ -1,4 +1,6 @@
 // Follows the chain of signed policy versions from the trust anchor to find the version in effect.
+
+import { getErrorMessage } from '../../fault.ts';
 import type { Policy } from '../../spec/kinds/policy.ts';
 import type { PolicyRefusalCode } from '../authorisation-codes.ts';
 import type { RawGitObject } from '../signature/verify-signature.ts';
@@ -67,7 +69,7 @@ export function resolvePolicyChain(input: PolicyChainInput): Promise<PolicyChain
   } catch (error) {
     start = {
       effective: null,
-      drift: createPolicyDrift(0, 'policy-error', error instanceof Error ? error.message : ''),
+      drift: createPolicyDrift(0, 'policy-error', getErrorMessage(error)),
     };
   }
   if (start.effective === null || start.drift !== null) return Promise.resolve(start);
@@ -166,13 +168,9 @@ function advanceChain(input: PolicyChainInput, effective: PolicyVersion): Promis
             : keepCurrent(unsignedDrift),
         );
       })
-      .catch((error: unknown) =>
-        keepCurrent(createPolicyDrift(number, 'policy-error', error instanceof Error ? error.message : '')),
-      );
+      .catch((error: unknown) => keepCurrent(createPolicyDrift(number, 'policy-error', getErrorMessage(error))));
   } catch (error) {
-    return Promise.resolve(
-      keepCurrent(createPolicyDrift(number, 'policy-error', error instanceof Error ? error.message : '')),
-    );
+    return Promise.resolve(keepCurrent(createPolicyDrift(number, 'policy-error', getErrorMessage(error))));
   }
 }
 

@@ -1,6 +1,7 @@
 // Decides whether a request may run now, given its file, its signed statements, the policy and the ledger.
 
 import { toSafeLine } from '../../escape-text.ts';
+import { getErrorMessage } from '../../fault.ts';
 import { formatInstant } from '../../spec/kinds/request.ts';
 import { MAX_TEXT_BYTES } from '../../spec/yaml.ts';
 import type {
@@ -32,7 +33,7 @@ export function evaluateRequest(input: EvaluateRequestInput): RequestEvaluation 
   try {
     return new Evaluation(input).run();
   } catch (error) {
-    return { ...EMPTY_EVALUATION, reason: 'authority-error', detail: error instanceof Error ? error.message : '' };
+    return { ...EMPTY_EVALUATION, reason: 'authority-error', detail: getErrorMessage(error) };
   }
 }
 

@@ -1,5 +1,6 @@
 // Parses the trust roots (allowed signers, keyring and revocation list) once, for use in many verifications.
 
+import { getErrorMessage } from '../../fault.ts';
 import { EMPTY_KEYRING, type Keyring, loadKeyring } from '../openpgp/openpgp-keyring.ts';
 import {
   type AllowedSigners,
@@ -85,6 +86,6 @@ function refusedRoots(error: unknown): TrustRoots {
   const refusal =
     error instanceof Refusal
       ? { code: error.code, detail: error.message }
-      : { code: 'internal-error' as const, detail: error instanceof Error ? error.message : '' };
+      : { code: 'internal-error' as const, detail: getErrorMessage(error) };
   return { signers: NO_SIGNERS, keyring: EMPTY_KEYRING, revocations: NOTHING_REVOKED, refusal, problems: [] };
 }

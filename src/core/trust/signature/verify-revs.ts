@@ -1,5 +1,6 @@
 // Verifies a list of revisions for `windlass trust verify`, parsing the trust roots only once.
 
+import { getErrorMessage } from '../../fault.ts';
 import type { RefusalCode } from './signature-reasons.ts';
 import { parseTrustRoots, type TrustRoots, type TrustRootsInput } from './trust-roots.ts';
 import {
@@ -44,9 +45,7 @@ export function verifyRevs(input: VerifyRevsInput): AsyncIterableIterator<RevVer
       });
       return roots
         .then((parsed) => verifyRevision(input, rev, parsed))
-        .catch((error: unknown) =>
-          refuseUnreadableObject('internal-error', error instanceof Error ? error.message : ''),
-        )
+        .catch((error: unknown) => refuseUnreadableObject('internal-error', getErrorMessage(error)))
         .then((verification) => ({ done: false, value: { rev, ...verification } }));
     },
   };

@@ -1,6 +1,7 @@
 // Verifies the signature of one commit or tag against the trust roots at a given time.
 
 import { createHash } from 'node:crypto';
+import { getErrorMessage } from '../../fault.ts';
 import { type OpenPgpVerifyResult, verifyOpenPgpSignature } from '../openpgp/openpgp-signature.ts';
 import {
   type AllowedSigners,
@@ -114,7 +115,7 @@ export function refuseUnreadableObject(
 
 function errorToOutcome(error: unknown): Outcome {
   if (error instanceof Refusal) return { reason: error.code, principal: null, detail: error.message };
-  return { reason: 'internal-error', principal: null, detail: error instanceof Error ? error.message : String(error) };
+  return { reason: 'internal-error', principal: null, detail: getErrorMessage(error) };
 }
 
 /** Every verdict is derived here from the reason table, so that the two cannot disagree. */

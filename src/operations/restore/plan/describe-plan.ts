@@ -1,6 +1,7 @@
 // Describes a restore plan for its approvers.
 import { listManifestBlobs, type Manifest } from '../../../core/archive/manifest.ts';
 import { diffFields } from '../../../core/diff/fields.ts';
+import { getErrorMessage } from '../../../core/fault.ts';
 import { formatDiscard, formatUtcMinute } from '../../../core/request/discard.ts';
 import { formatSize } from '../../../core/size.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
@@ -83,7 +84,7 @@ export async function describeGitDifferences(
     services = (await ctx.resolver.resolve(declared, live, signal)).desired.services;
   } catch (error) {
     signal.throwIfAborted();
-    return [`cannot compare the archive with git: ${ctx.deps.redact((error as Error).message)}`];
+    return [`cannot compare the archive with git: ${ctx.deps.redact(getErrorMessage(error))}`];
   }
   const restored = evaluated.resolved.desired.services;
   // Git does not know about generations, so compare the declared folder paths.

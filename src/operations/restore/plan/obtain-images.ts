@@ -3,7 +3,7 @@
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { findObservedImage } from '../../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../../core/engine-availability.ts';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, getErrorMessage } from '../../../core/fault.ts';
 import { type ArchivedImages, pinArchivedImage } from '../../../core/images/archived-images.ts';
 import { findPinnedImage } from '../../../core/images/pins.ts';
 import type { DesiredService } from '../../../core/state/desired.ts';
@@ -38,7 +38,7 @@ export async function obtainArchivedImages(
     } catch (error) {
       const isOutage = error instanceof Fault && isEngineUnavailable(error.code);
       if (signal.aborted || isOutage) throw error;
-      throw createMissingFault(service, pin, `its pull failed (${(error as Error).message})`);
+      throw createMissingFault(service, pin, `its pull failed (${getErrorMessage(error)})`);
     }
   }
 }
