@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../src/core/fault.ts';
 import { PHASES } from '../../src/core/hook/phase.ts';
-import { formatSetSignal, HALT } from '../../src/core/hook/signal.ts';
+import { HALT } from '../../src/core/hook/signal.ts';
 import { encodeToken } from '../../src/core/render/secrets/token.ts';
 import { resumeHooks, startHook } from '../../src/hooks/run.ts';
 import { FakeWorld, RUN } from '../sim/hook-world.ts';
@@ -40,7 +40,7 @@ describe('a hook run', () => {
 
   it('passes outputs to later actions and branches on them', async () => {
     const world = new FakeWorld({ app: 1 });
-    world.scripts.set('check', { lines: [formatSetSignal('state', 'diverged')] });
+    world.scripts.set('check', { lines: ['::windlass:set state=diverged::'] });
     const actions = world.plan(
       'post_install',
       [
@@ -74,7 +74,7 @@ describe('a hook run', () => {
 
   it('accepts service and output names that are also Object.prototype properties', async () => {
     const world = new FakeWorld({ constructor: 2 });
-    world.scripts.set('check', { lines: [formatSetSignal('toString', 'on'), formatSetSignal('__proto__', 'own')] });
+    world.scripts.set('check', { lines: ['::windlass:set toString=on::', '::windlass:set __proto__=own::'] });
     const names = ['constructor', 'valueOf', '__proto__', 'toString'];
     const actions = world.plan('post_install', [{ scale: { constructor: 0 } }, { job: 'check' }, { job: 'work' }], {
       check: {},
@@ -94,7 +94,7 @@ describe('a hook run', () => {
 
   it('rejects an output that contains a secret', async () => {
     const world = new FakeWorld();
-    world.scripts.set('check', { lines: [formatSetSignal('password', 'hunter2')] });
+    world.scripts.set('check', { lines: ['::windlass:set password=hunter2::'] });
     const { state, outcome } = await world.run(
       world.start(world.plan('test', [{ job: 'check' }], { check: {} })).result,
     );
@@ -131,7 +131,7 @@ describe('a hook run', () => {
 
   it('runs a `once: revision` action once per desired state and keeps its outputs', async () => {
     const world = new FakeWorld();
-    world.scripts.set('seed', { lines: [formatSetSignal('key', 'k1')] });
+    world.scripts.set('seed', { lines: ['::windlass:set key=k1::'] });
     const actions = world.plan('post_install', [{ job: 'seed', once: 'revision' }, { job: 'work' }], {
       seed: {},
       work: { environment: { KEY: 'ref+hook://outputs/key' } },
@@ -522,7 +522,7 @@ describe('an engine outage during a sequence', () => {
     'keeps exit code %i of a finished job even if the outage outlasts its timeout',
     async (exitCode, result, message) => {
       const world = new FakeWorld({ app: 2 });
-      world.scripts.set('work', { durationMs: 10_000, lines: ['begun', formatSetSignal('SAID', 'this')], exitCode });
+      world.scripts.set('work', { durationMs: 10_000, lines: ['begun', '::windlass:set SAID=this::'], exitCode });
       void world.clock.sleep(5_000).then(() => {
         world.reachable = false;
       });
@@ -689,7 +689,7 @@ describe('job output', () => {
       lines: {
         *[Symbol.iterator]() {
           for (let line = 1; line <= 100_000; line++) yield `line ${line} of a long story about hunter2`;
-          yield formatSetSignal('end', 'reached');
+          yield '::windlass:set end=reached::';
         },
       },
     });

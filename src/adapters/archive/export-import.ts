@@ -35,8 +35,6 @@ export interface ArchiveImportResult {
   readonly sizeBytes: number;
 }
 
-export const getExportExtension = (kind: 'archive' | 'group'): '.bak' | '.bkg' => (kind === 'group' ? '.bkg' : '.bak');
-
 /**
  * Streams a .bak, or a .bkg if `id` is a group archive. The output is deterministic. Throws ARCHIVE_MISSING or
  * ARCHIVE_DAMAGED; the partial output then has no end marker and cannot be imported.

@@ -53,13 +53,6 @@ export async function readRef(repository: Repository, ref: string): Promise<stri
   return 'unknown';
 }
 
-/** Returns the files and folders to watch for changes of `ref`. */
-export async function listRefWatchPaths(path: string, ref: string): Promise<readonly string[]> {
-  const repository = await findRepository(path);
-  if (repository === null) return [];
-  return [dirname(join(repository.commonDir, ref)), join(repository.commonDir, 'packed-refs')];
-}
-
 async function readPackedRef(repository: Repository, ref: string): Promise<string | null | 'unknown'> {
   const path = join(repository.commonDir, 'packed-refs');
   const stats = await stat(path).catch(() => null);

@@ -153,13 +153,3 @@ const formatPath = (path: string): string => {
   const text = JSON.stringify(path).slice(1, -1);
   return text.length > 200 ? `${text.slice(0, 199)}…` : text;
 };
-
-/** Returns the first validation error, or null if all entries are safe. */
-export function checkEntries(entries: Iterable<ArchiveEntry>, limits: EntryLimits = ENTRY_LIMITS): EntryError | null {
-  const check = new EntryValidator(limits);
-  for (const entry of entries) {
-    const error = check.add(entry);
-    if (error !== null) return error;
-  }
-  return null;
-}

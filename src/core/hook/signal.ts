@@ -4,8 +4,6 @@ const SIGNAL_PATTERN = /^::windlass:(.*)::$/;
 
 /** Skips the rest of the sequence. The phase succeeds. */
 export const HALT = '::windlass:halt::';
-/** Formats the signal that sets `ref+hook://outputs/NAME`. */
-export const formatSetSignal = (name: string, value: string): string => `::windlass:set ${name}=${value}::`;
 
 /** Longer values belong in a file or in the vault. */
 export const MAX_OUTPUT_LENGTH = 4096;

@@ -1,4 +1,4 @@
-// Formats conditions as a short state, a line or a table. The output is plain text; the CLI adds colour.
+// Formats conditions as a short state or a table. The output is plain text; the CLI adds colour.
 import type { Condition } from './condition.ts';
 
 /** Summarizes a stack's state for a table column: `Ready`, `Suspended`, `Retrying: ImageMissing`. */
@@ -16,14 +16,6 @@ export function formatState(conditions: readonly Condition[]): string {
 
 function withReason(state: string, ready: Condition): string {
   return ready.reason === 'Progressing' ? state : `${state}: ${ready.reason}`;
-}
-
-/** Formats a line such as `Ready=False ImageMissing for 3m (4be1c2d): no such image`. */
-export function formatCondition(condition: Condition, nowMs: number): string {
-  const { type, status, reason, message, revision, sinceMs } = condition;
-  const commit = revision === '' ? '' : ` (${revision.slice(0, 7)})`;
-  const detail = message === '' ? '' : `: ${firstLine(message)}`;
-  return `${type}=${status} ${reason} for ${formatAge(nowMs - sinceMs)}${commit}${detail}`;
 }
 
 /** Formats a table with a header and one row per condition. The last column is not padded. */

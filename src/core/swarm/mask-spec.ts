@@ -56,24 +56,3 @@ export function maskSpec(spec: ServiceSpec, { salt, secretValues, maskedValues }
   };
   return walk('', spec) as ServiceSpec;
 }
-
-/** Masks an observed spec wherever the desired one is masked, so that the two can be compared without the secrets. */
-export function maskLike(observed: ServiceSpec, desired: ServiceSpec, salt: string): ServiceSpec {
-  const maskVariables = (entries: readonly string[], wanted: readonly string[]): string[] => {
-    const values = new Map(wanted.map(splitVariable));
-    return entries.map((entry) => {
-      const [name, text] = splitVariable(entry);
-      return text !== null && MASK.test(values.get(name) ?? '') ? `${name}=${maskValue(salt, text)}` : entry;
-    });
-  };
-  const walk = (field: string, value: unknown, wanted: unknown): unknown => {
-    if (typeof value === 'string')
-      return typeof wanted === 'string' && MASK.test(wanted) ? maskValue(salt, value) : value;
-    if (typeof value !== 'object' || value === null || typeof wanted !== 'object' || wanted === null) return value;
-    const getWanted = (key: string | number): unknown => (wanted as Record<string, unknown>)[key];
-    if (!Array.isArray(value)) return mapValues(value, (key, child) => walk(key, child, getWanted(key)));
-    if (field === 'Env') return maskVariables(value, wanted as string[]);
-    return value.map((item, index) => walk(field, item, getWanted(index)));
-  };
-  return walk('', observed, desired) as ServiceSpec;
-}

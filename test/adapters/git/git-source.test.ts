@@ -7,7 +7,6 @@ import { buildMirrorArguments } from '../../../src/adapters/git/git-command.ts';
 import { DEFAULT_SOURCE_LIMITS } from '../../../src/adapters/git/git-source.ts';
 import { CatFileReader } from '../../../src/adapters/git/objects/cat-file-reader.ts';
 import { InProcessReader } from '../../../src/adapters/git/objects/in-process-reader.ts';
-import { listRefWatchPaths } from '../../../src/adapters/git/ref-files.ts';
 import { type Programs, type RunInput, run, spawnStream } from '../../../src/adapters/process/run.ts';
 import type { Source } from '../../../src/ports/source.ts';
 import { catchFault, commitBytes, createGitFixture, TestRepository, treeBytes } from './fixture.ts';
@@ -115,13 +114,6 @@ describe('fetching a local repository', () => {
     expect(await listPaths(again, tip)).toEqual(['a']);
     expect((await catchFault(again.fetch())).code).toBe('GIT_UNREACHABLE');
     expect(await again.tip()).toBe(tip);
-  });
-
-  test('lists the paths to watch for a branch', async () => {
-    repository.commit('one');
-    const paths = await listRefWatchPaths(repository.path, 'refs/heads/main');
-    expect(paths).toEqual([join(repository.path, '.git/refs/heads'), join(repository.path, '.git/packed-refs')]);
-    expect(await listRefWatchPaths(folder, 'refs/heads/main')).toEqual([]);
   });
 
   test('changing the source resets the tip and keeps the pins', async () => {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
   type ArchiveEntry,
-  checkEntries,
   ENTRY_CODES,
   ENTRY_LIMITS,
   type EntryLimits,
@@ -17,8 +16,15 @@ const entry = (path: string, type = 'file', linkTarget: string | null = null, si
 const folder = (path: string) => entry(path, 'directory');
 const link = (path: string, target: string) => entry(path, 'symlink', target);
 const hard = (path: string, target: string) => entry(path, 'hardlink', target);
-const code = (entries: readonly ArchiveEntry[], limits: Partial<EntryLimits> = {}): string | null =>
-  checkEntries(entries, { ...ENTRY_LIMITS, ...limits })?.code ?? null;
+
+function code(entries: readonly ArchiveEntry[], limits: Partial<EntryLimits> = {}): string | null {
+  const validator = new EntryValidator({ ...ENTRY_LIMITS, ...limits });
+  for (const next of entries) {
+    const error = validator.add(next);
+    if (error !== null) return error.code;
+  }
+  return null;
+}
 
 describe('accepted entries', () => {
   it.each<[string, readonly ArchiveEntry[]]>([

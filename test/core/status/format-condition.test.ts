@@ -1,12 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { computeStatus } from '../../../src/core/status/compute-status.ts';
 import type { Condition } from '../../../src/core/status/condition.ts';
-import {
-  formatAge,
-  formatCondition,
-  formatConditions,
-  formatState,
-} from '../../../src/core/status/format-condition.ts';
+import { formatAge, formatConditions, formatState } from '../../../src/core/status/format-condition.ts';
 import type { Outcome } from '../../../src/core/status/outcome.ts';
 
 const commit = '4be1c2d'.padEnd(40, '0');
@@ -42,15 +37,9 @@ it('formats conditions as a table', () => {
   );
 });
 
-it('formats a condition as one line', () => {
-  const [ready] = buildConditions(failed);
-  expect(formatCondition(ready!, 42_000)).toBe('Ready=False ImageMissing for 42s (4be1c2d): no image web:2 …');
-  expect(formatCondition({ ...ready!, message: '', revision: '' }, 0)).toBe('Ready=False ImageMissing for 0s');
-});
-
 it('strips control characters from messages', () => {
   const [ready] = buildConditions({ kind: 'failed', fault: { code: 'USAGE', message: 'a\u001b[2Jb\u0007' } });
-  expect(formatCondition(ready!, 0)).toMatch(/: a \[2Jb $/);
+  expect(formatConditions([ready!], 0)).toMatch(/ a \[2Jb$/);
 });
 
 describe('the short state', () => {

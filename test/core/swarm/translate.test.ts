@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { listAmbiguousVariables } from '../../../src/core/render/interpolation.ts';
 import { encodeToken } from '../../../src/core/render/secrets/token.ts';
-import { maskLike, maskSpec, maskValue } from '../../../src/core/swarm/mask-spec.ts';
+import { maskSpec, maskValue } from '../../../src/core/swarm/mask-spec.ts';
 import { checkSwarmProject } from '../../../src/core/swarm/translate/check-project.ts';
 import { translateService } from '../../../src/core/swarm/translate/service.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
@@ -114,12 +114,6 @@ describe('a masked spec', () => {
       },
       LogDriver: { Name: 'splunk', Options: { 'splunk-token': mask('hidden') } },
     });
-  });
-
-  it('can be compared with an observed spec', () => {
-    expect(maskLike(translate(service), masked, 'salt')).toEqual(masked);
-    const changed = maskLike(translate({ ...service, environment: { A: '1', DB_PASSWORD: 'other' } }), masked, 'salt');
-    expect(changed.TaskTemplate.ContainerSpec.Env).toEqual(['A=1', `DB_PASSWORD=${mask('other')}`]);
   });
 });
 

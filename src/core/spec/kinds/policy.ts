@@ -12,11 +12,6 @@ export const Principal = Type.String({
   description: 'the name of a principal: lower-case letters, digits and `._@+-`, starting with a letter or digit',
 });
 
-export const Sha256 = Type.String({
-  pattern: '^[0-9a-f]{64}$',
-  description: 'a SHA-256 of 64 lower-case hex digits',
-});
-
 export const FleetId = Type.String({ pattern: '^[0-9a-zA-Z-]{8,64}$', description: 'the id of the fleet' });
 
 const Armored = Type.String({

@@ -1,6 +1,7 @@
 // Builds the spec of a Swarm service, equal to the one that `docker stack deploy` sends.
 import type { ComposeJson } from '../../render/project-context.ts';
 import type { ContainerSpec, ServiceSpec } from '../objects.ts';
+import { IMAGE_LABEL } from '../spec-fields.ts';
 import { translateContainer } from './container.ts';
 import {
   translateMode,
@@ -12,8 +13,6 @@ import {
 import { translateMount } from './mounts.ts';
 import { translateAttachments, translatePorts } from './networks.ts';
 import { omitEmpty, withNamespace } from './values.ts';
-
-export const IMAGE_LABEL = 'com.docker.stack.image';
 
 /** What a service needs besides its definition in Compose's output. */
 export interface ServiceInputs extends Pick<ContainerSpec, 'Configs' | 'Secrets'> {
