@@ -208,6 +208,22 @@ describe('source layout', () => {
     ).toEqual(allowed);
   });
 
+  it.each([
+    ['the message of an error', /(\w+) instanceof Error\s+\? \1\.message|as Error\)\.message/, ['core/fault.ts']],
+    // The schema errors compare JSON pointers.
+    ['path containment', /\.startsWith\(`\$\{[^`]*\}\/`\)/, ['core/paths.ts', 'core/spec/validate/schema-errors.ts']],
+    ['the encoding of tar headers', /\.write\('ustar/, ['core/archive/tar-writer.ts']],
+    ['the reading of no_proxy', /\['no_proxy'\]|\.no_proxy\b/i, ['adapters/http/proxy.ts']],
+    ['the check of CA files', /new X509Certificate\(|BEGIN CERTIFICATE/, ['adapters/http/credential-files.ts']],
+    ['the queue of a semaphore', /waiting\.(push|add)\((resolve|wake)\)/, ['core/async/concurrency.ts']],
+  ])('keeps %s in one place', (_job, pattern, allowed) => {
+    expect(
+      FILES.filter((file) => pattern.test(TEXTS.get(file)!))
+        .map(inSrc)
+        .sort(),
+    ).toEqual(allowed);
+  });
+
   it('accesses untyped stored values only through the repositories of state/', () => {
     const findUses = (pattern: RegExp): string[] =>
       FILES.filter((file) => pattern.test(TEXTS.get(file)!))
