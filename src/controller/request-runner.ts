@@ -1,5 +1,4 @@
 // Runs the approved requests one at a time, in the background, because a restore can take hours.
-
 import type { Semaphore } from '../core/async/concurrency.ts';
 import { asFault } from '../core/fault.ts';
 import type { RequestHost } from '../operations/requests/request-host.ts';

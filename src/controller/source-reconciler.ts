@@ -1,5 +1,4 @@
 // Fetches the source, accepts or rejects its tip, and starts the work that follows from it.
-
 import { Semaphore } from '../core/async/concurrency.ts';
 import { asFault, type Fault } from '../core/fault.ts';
 import { updateRestoreHolds } from '../operations/reconcile/current-hold.ts';

@@ -1,5 +1,4 @@
 // Reconciles one stack: evaluate, decide, deploy, conclude, and update its status.
-
 import { Semaphore } from '../core/async/concurrency.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { asFault, type Fault } from '../core/fault.ts';

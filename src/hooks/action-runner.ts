@@ -1,5 +1,4 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
-
 import { getErrorMessage } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';

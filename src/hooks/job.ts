@@ -1,5 +1,4 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
-
 import { getErrorMessage } from '../core/fault.ts';
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';

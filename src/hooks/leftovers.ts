@@ -1,5 +1,4 @@
 // Tracks and stops jobs and commands that outlived a timeout or a controller crash.
-
 import { getErrorMessage } from '../core/fault.ts';
 import type { HookAction } from '../core/hook/action.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';

@@ -1,5 +1,4 @@
 // Holds the state of one hook run and writes it to the journal.
-
 import { getErrorMessage } from '../core/fault.ts';
 import { flattenActions, type HookAction } from '../core/hook/action.ts';
 import type { HookOutcome } from '../core/hook/chart.ts';

@@ -1,6 +1,5 @@
 // Streams the outer tar of a .bak or .bkg file. It contains only regular files with names that Windlass chooses, and
 // the reader rejects anything that the writer would not produce. The content of blobs is not inspected.
-
 import { computeTarChecksum } from '../../core/archive/tar-header.ts';
 import { encodePaxHeader, encodeTarHeader } from '../../core/archive/tar-writer.ts';
 import { Fault } from '../../core/fault.ts';

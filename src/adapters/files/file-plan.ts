@@ -1,6 +1,5 @@
 // Decides for each tracked file whether to keep it, write it or report a conflict, by comparing three versions:
 // the one that Windlass wrote, the one on disk and the one in git. Plans and deploys share this decision.
-
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { formatKeptLine, isWrittenByWindlass, type KnownFile, parseLine } from '../../core/state/file-record.ts';
 import type { FileConflict, FilesInput, FileToWrite } from '../../ports/files.ts';

@@ -1,5 +1,4 @@
 // Validates and groups paths that are relative to a project folder.
-
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { UnsafeEntryError } from './files-fault.ts';
 

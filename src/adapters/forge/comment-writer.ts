@@ -1,5 +1,4 @@
 // Keeps one comment on a pull request. Anyone can copy the marker, so a comment is ours only if our user wrote it.
-
 import { Semaphore } from '../../core/async/concurrency.ts';
 import type { ApiClient } from './api-client.ts';
 import type { JsonValue } from './json-value.ts';

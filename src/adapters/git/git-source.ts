@@ -1,5 +1,4 @@
 // The Source port on a bare git mirror of one ref. A fetched commit becomes the tip only after it is validated.
-
 import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import type { Listing } from '../../core/state/listing.ts';

@@ -1,5 +1,4 @@
 // Finds what a pull request changes in trust/, and whether those changes are allowed.
-
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { ANCHOR_PATH, readAnchorHint } from '../../core/trust/anchor-hint.ts';
 import {

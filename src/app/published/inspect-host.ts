@@ -1,5 +1,4 @@
 // Tells the controller's host from a machine that only has a clone.
-
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { OperationContext } from '../../operations/context.ts';
 

@@ -1,5 +1,4 @@
 // Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
-
 import { getErrorMessage } from '../../core/fault.ts';
 import { clear, type Draft, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
 import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';

@@ -1,5 +1,4 @@
 // Finds the mounts whose content changed in git or on disk.
-
 import { isWithin } from '../paths.ts';
 import type { Desired, DesiredService, MountedContent } from '../state/desired.ts';
 import type { Reloaded } from './context.ts';

@@ -1,5 +1,4 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
-
 import { isWithin } from '../paths.ts';
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { normaliseName } from '../spec/load/file-names.ts';

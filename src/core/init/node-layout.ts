@@ -1,5 +1,4 @@
 // Recognises repositories with one folder per host, such as `hosts/NAME/STACK/`, and maps those folders to nodes.
-
 import { isWithin } from '../paths.ts';
 import { basename, dirname } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';

@@ -1,5 +1,4 @@
 // Finds the stacks that a pull request changes.
-
 import { isWithin } from '../paths.ts';
 import type { LoadedFleet } from '../spec/loaded.ts';
 import { dirname } from '../spec/repository-path.ts';

@@ -1,5 +1,4 @@
 // Cuts a resolved project off from the host and from other projects, so that a copy can run safely.
-
 import { isStrictlyWithin } from '../paths.ts';
 import { isAnonymousKey } from './private-data.ts';
 import {

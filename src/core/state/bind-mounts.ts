@@ -1,5 +1,4 @@
 // Which host paths the containers of a stack can write to. Reads the stored desired state, so it needs no Compose call.
-
 import { isWithin } from '../paths.ts';
 import type { DesiredService } from './desired.ts';
 

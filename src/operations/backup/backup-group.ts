@@ -1,5 +1,4 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
-
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';

@@ -1,5 +1,4 @@
 // What the state directory and the source URL contribute to the names of stacks.
-
 import { isStrictlyWithin } from '../../core/paths.ts';
 import type { DeployedStack, LoadedFleet } from '../../core/spec/loaded.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';

@@ -1,5 +1,4 @@
 // Reads apps from the repository and from the bundled catalog. An invalid app is returned with its diagnostics.
-
 import { isStrictlyWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
 import { type Diagnostic, hasErrors, sortDiagnostics } from '../diagnostic.ts';

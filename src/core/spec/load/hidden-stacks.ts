@@ -1,6 +1,5 @@
 // Stacks that may exist where the loader cannot see: in a submodule, behind a link, behind a missing host file, or behind an
 // invalid fleet.yaml. They are reported as broken, so that they are never pruned.
-
 import { isStrictlyWithin } from '../../paths.ts';
 import { LOCAL_NODE } from '../../state/placement.ts';
 import { getNodeName, getProjectName } from '../../state/stack-id.ts';

@@ -1,5 +1,4 @@
 // Reports every Compose project that does not become a stack.
-
 import { isWithin } from '../../paths.ts';
 import { matchGlob } from '../glob.ts';
 import { basename, dirname } from '../repository-path.ts';

@@ -1,6 +1,5 @@
 // Indexes the files of a commit by path and folder. It relies on the listing being sorted, which keeps folders
 // contiguous.
-
 import { isWithin } from '../../paths.ts';
 import type { Listing, TreeEntry } from '../../state/listing.ts';
 import { dirname } from '../repository-path.ts';

@@ -1,5 +1,4 @@
 // Finds git tree entries that are unsafe to check out: escaping links, submodules, `.git` aliases and case collisions.
-
 import { isWithin } from '../../paths.ts';
 import type { TreeEntry } from '../../state/listing.ts';
 import type { Diagnostic } from '../diagnostic.ts';

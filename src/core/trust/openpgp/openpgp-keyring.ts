@@ -1,5 +1,4 @@
 // Loads an OpenPGP keyring and verifies each key's self-signatures, subkey bindings and revocations once.
-
 import { getErrorMessage } from '../../fault.ts';
 import type { TrustProblem } from '../ssh/allowed-signers.ts';
 import {

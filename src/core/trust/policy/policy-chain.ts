@@ -1,5 +1,4 @@
 // Follows the chain of signed policy versions from the trust anchor to find the version in effect.
-
 import { getErrorMessage } from '../../fault.ts';
 import type { Policy } from '../../spec/kinds/policy.ts';
 import type { PolicyRefusalCode } from '../authorisation-codes.ts';

@@ -1,5 +1,4 @@
 // Decides which named, external and anonymous volumes a backup reads.
-
 import { isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
 import { Fault } from '../../../core/fault.ts';
 import { isAnonymousKey } from '../../../core/render/private-data.ts';

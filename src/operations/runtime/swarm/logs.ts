@@ -1,5 +1,4 @@
 // Reads the logs of a Swarm stack's tasks through the manager, whichever nodes run them.
-
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';

@@ -1,5 +1,4 @@
 // Collects the repository entries of one Compose project: its folder, and what it references elsewhere.
-
 import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';

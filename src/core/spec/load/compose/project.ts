@@ -1,5 +1,4 @@
 // Reads one plain Compose project: its files, profiles and name, chosen as `docker compose` chooses them.
-
 import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
