@@ -24,6 +24,7 @@ import type { Io } from './io.ts';
 import { COMMANDS } from './registry.ts';
 import { type Environment, readCredentials, selectServer } from './remote.ts';
 import { type AddressSources, resolveStackArguments } from './stack-arguments.ts';
+import { suggestCommand, suggestSubcommand } from './suggest-command.ts';
 
 export interface CliOptions extends AddressSources {
   readonly io: Io;
@@ -45,6 +46,17 @@ export interface CliOptions extends AddressSources {
 }
 
 export async function runCli(options: CliOptions): Promise<number> {
+  const code = await runCommand(options);
+  // `backup list` is a valid command line, for a stack named list, so its hint has to wait until it has failed.
+  const [first = '', second = ''] = findPositionalIndexes(options.argv).map((index) => options.argv[index]);
+  const intended = code !== EXIT.done && isCommand(first) ? suggestSubcommand(first, second) : undefined;
+  if (intended) options.io.log(`did you mean \`windlass ${intended}\`?`);
+  return code;
+}
+
+const isCommand = (name: string): boolean => COMMANDS.some(({ path }) => path.join(' ') === name);
+
+async function runCommand(options: CliOptions): Promise<number> {
   const { io } = options;
   let opened: Promise<OpenedApp> | null = null;
   try {
@@ -149,20 +161,15 @@ function routeCommand(argv: readonly string[]): Route {
     if (second === undefined)
       return { kind: 'help', text: formatGroupHelp(first, group), code: wantsHelp ? EXIT.done : EXIT.usage };
     const subcommands = group.map((candidate) => candidate.path[1] ?? '');
-    const suggestion = findClosestMatch(second, subcommands);
     throw new UsageError(
-      `unknown command ${first} ${second}${suggestion ? `; did you mean ${first} ${suggestion}?` : ''}\n  known    ${subcommands.join(', ')}\n  help     windlass ${first} --help`,
+      `${describeUnknownCommand(`${first} ${second}`, suggestSubcommand(first, second))}\n  known    ${subcommands.join(', ')}\n  help     windlass ${first} --help`,
     );
   }
-  throw new UsageError(`${describeUnknownCommand(first)}\n  help     windlass --help`);
+  throw new UsageError(`${describeUnknownCommand(first, suggestCommand(first))}\n  help     windlass --help`);
 }
 
-function describeUnknownCommand(name: string): string {
-  const suggestion = findClosestMatch(name, new Set(COMMANDS.flatMap(listCommandNames)));
-  const subcommand = suggestion === null ? COMMANDS.find((candidate) => candidate.path[1] === name) : undefined;
-  const intended = suggestion ?? subcommand?.path.join(' ');
-  return `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
-}
+const describeUnknownCommand = (name: string, intended: string | undefined): string =>
+  `unknown command ${name}${intended === undefined ? '' : `; did you mean ${intended}?`}`;
 
 function routeHelp(first: string | undefined, second: string | undefined): Route {
   if (first === undefined) return { kind: 'help', text: formatHelp(COMMANDS), code: EXIT.done };
@@ -170,7 +177,7 @@ function routeHelp(first: string | undefined, second: string | undefined): Route
   const command = group.find((candidate) => candidate.path.length === 1 || candidate.path[1] === second);
   if (command) return { kind: 'help', text: formatCommandHelp(command), code: EXIT.done };
   if (group.length > 0) return { kind: 'help', text: formatGroupHelp(first, group), code: EXIT.done };
-  throw new UsageError(`${describeUnknownCommand(first)}\n  help     windlass --help`);
+  throw new UsageError(`${describeUnknownCommand(first, suggestCommand(first))}\n  help     windlass --help`);
 }
 
 /** Returns the indexes of the arguments that are neither flags nor the values of global flags. */

@@ -1,7 +1,9 @@
-// Chooses how to show progress: live rows on a terminal, plain lines elsewhere, or NDJSON.
+// Shows the progress of a deploy: what each stack is doing, every step with --verbose, or NDJSON.
+import { oneLine } from '../core/escape-text.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Flag, Flags } from './command.ts';
 import type { Io } from './io.ts';
+import { formatElapsed } from './views/status.ts';
 
 export const VERBOSE_FLAG: Flag = {
   type: 'boolean',
@@ -9,20 +11,52 @@ export const VERBOSE_FLAG: Flag = {
   help: 'print every step, including those that had nothing to do',
 };
 
-/**
- * Text progress marks a failed step but omits its error, which the command prints once, with its code and help.
- * Imports only the selected renderer, to keep startup fast.
- */
+const SILENCE_MS = 30_000;
+/** Compose reports each resource up to four times, after Windlass has announced the change. */
+const COMPOSE_EVENT = /^(?:Container|Network|Volume) /;
+
+/** Text progress marks a failed step but omits its error, which the command prints once, with its code and help. */
 export async function createProgressObserver(io: Io, flags: Flags): Promise<Observer> {
   if (flags['output'] === 'ndjson') {
     const { ndjsonObserver } = await import('../engine/observers/ndjson.ts');
     return ndjsonObserver({ write: (line) => io.print(line.trimEnd()) });
   }
-  const verbose = flags['verbose'] === true;
-  if (io.screen && !verbose) {
-    const { liveObserver } = await import('../engine/observers/live.ts');
-    return liveObserver({ stream: io.screen, hideErrors: true });
-  }
+  if (flags['verbose'] !== true) return createActivityObserver(io);
   const { lineObserver } = await import('../engine/observers/line.ts');
-  return lineObserver({ write: (line) => io.log(line.trimEnd()), hideIdleSteps: !verbose, hideErrors: true });
+  return lineObserver({ write: (line) => io.log(line.trimEnd()), hideErrors: true });
+}
+
+/** Prints a line for each thing that a stack does. After a silence, it names the stacks that are still busy. */
+function createActivityObserver(io: Io): Observer {
+  const running = new Map<string, { readonly sinceMs: number; lastLine: string }>();
+  let silence: NodeJS.Timeout | undefined;
+  const getElapsed = (stack: string): string => formatElapsed(Date.now() - (running.get(stack)?.sinceMs ?? 0));
+  const print = (line: string): void => {
+    io.log(line);
+    silence?.refresh();
+  };
+  const listRunning = (): void =>
+    io.log(`still deploying ${[...running.keys()].map((stack) => `${stack} (${getElapsed(stack)})`).join(', ')}`);
+  return {
+    onRunStart() {
+      silence = setInterval(listRunning, SILENCE_MS).unref();
+    },
+    onTargetStart: (_phase, stack) => void running.set(stack, { sinceMs: Date.now(), lastLine: '' }),
+    onNote(_phase, stack, step, _slot, line) {
+      const state = running.get(stack);
+      // The replicas of a service announce the same change.
+      if (!state || line === state.lastLine || (step === 'converge' && COMPOSE_EVENT.test(line))) return;
+      state.lastLine = line;
+      print(`${stack}: ${oneLine(line)}`);
+    },
+    onStepEnd(_phase, stack, step, _slot, outcome) {
+      if (outcome === 'failed')
+        print(`${stack}: ${io.stderrPainter.paint('red', 'failed')} after ${getElapsed(stack)}, in step ${step}`);
+    },
+    onTargetEnd(_phase, stack, _slot, error) {
+      if (!error) print(`${stack}: ${io.stderrPainter.paint('green', 'done')} in ${getElapsed(stack)}`);
+      running.delete(stack);
+    },
+    onRunEnd: () => clearInterval(silence),
+  };
 }

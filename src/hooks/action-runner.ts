@@ -72,7 +72,7 @@ export class ActionRunner {
     for (;;) {
       this.#session.update({ current: { id, attempt, startedAtMs } });
       this.#session.save();
-      this.#session.note(`${action.id} ${action.name}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
+      this.#session.note(`${this.#label(action)}: ${action.name}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
       const outcome = await this.#runAttempt(action, attempt, log);
       const isLastAttempt =
         outcome.result !== 'failed' ||
@@ -91,6 +91,10 @@ export class ActionRunner {
       log.resetSignals();
       attempt++;
     }
+  }
+
+  #label(action: HookAction): string {
+    return `${this.#session.state.run.phase} hook ${action.id}`;
   }
 
   /** Stops any work that the interrupted action left running. Call it before changing anything else. */
@@ -200,9 +204,8 @@ export class ActionRunner {
       current: null,
     });
     this.#session.save();
-    this.#session.note(
-      `${action.id} ${action.name}: ${outcome.result}${outcome.message === '' ? '' : ` (${outcome.message})`}`,
-    );
+    if (outcome.result !== 'done' || outcome.message !== '')
+      this.#session.note(`${this.#label(action)} ${outcome.result}: ${outcome.message || action.name}`);
     await this.#applyDeletePolicy(action, record);
     this.#session.deps.afterAction?.();
     // Even with `on_failure: continue`, the next action must not start while this one may still be running.

@@ -1,21 +1,25 @@
 // Formats changes and diffs as plain text. The CLI views add colour.
 import { CAUSES, type Change, type FieldChange, type Situation, type StackDiff } from '../diff/change.ts';
 
-const VERBS: Record<Change['repair'], string> = {
-  refuse: 'refuse',
-  create: 'create',
-  recreate: 'recreate',
-  start: 'start',
-  restart: 'restart',
-  signal: 'signal',
-  remove: 'remove',
-  unpause: 'unpause',
-  rename: 'rename',
-  connect: 'connect',
-  disconnect: 'disconnect',
-  update: 'update',
-  'remove-network': 'remove network',
+const ACTIVITIES: Record<Change['repair'], string> = {
+  refuse: 'refusing',
+  create: 'starting',
+  recreate: 'recreating',
+  start: 'starting',
+  restart: 'restarting',
+  signal: 'signalling',
+  remove: 'removing',
+  unpause: 'unpausing',
+  rename: 'renaming',
+  connect: 'connecting',
+  disconnect: 'disconnecting',
+  update: 'updating',
+  'remove-network': 'removing network',
 };
+
+/** Announces a change, such as `starting web`. A removal names the container, because its service may stay. */
+export const formatActivity = ({ repair, service, name }: Change): string =>
+  `${ACTIVITIES[repair]} ${repair === 'remove' || service === '' ? name : service}`;
 
 const ORDERS = { 'start-first': 'start-first', 'stop-first': 'in batches' };
 
@@ -35,7 +39,7 @@ export function formatChange(change: Change): string {
   const details = [change.detail, ...change.fields.slice(0, 3).map(formatField)].filter((part) => part !== '');
   const more = change.fields.length > 3 ? `, ${change.fields.length - 3} more` : '';
   const order = change.order ? `, ${ORDERS[change.order]}` : '';
-  return `${VERBS[change.repair]} ${subject}${order}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
+  return `${change.repair.replace('-', ' ')} ${subject}${order}: ${CAUSES[change.cause]}${details.length > 0 ? ` (${details.join(', ')}${more})` : ''}`;
 }
 
 export const SITUATIONS: Record<Situation, string> = {

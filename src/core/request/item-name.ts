@@ -3,6 +3,7 @@
 const DISPLAY_NAMES = new Map([
   ['beside its archive', 'comparison with the archive'],
   ['going back', 'rollback'],
+  ['reference', 'mounts'],
 ]);
 
 /** The items of a recovery start with their stack, as in `shop, going back`. */

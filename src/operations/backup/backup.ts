@@ -292,7 +292,7 @@ async function writeArchive(
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
     const { partial } = markPartial(manifest);
     const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack.name}\`` : '';
-    note(`archive ${archive}${suffix}`);
+    if (partial) note(`warning: the archive${suffix}`);
     publishEvent(deps, {
       stack: stack.name,
       level: partial ? 'warning' : 'info',

@@ -101,7 +101,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
       )) {
         let removal = removing.get(predecessor.stack);
         if (!removal && isInInventory(deps, predecessor.stack)) {
-          step.note(`uninstall ${predecessor.stack}: it was removed from git and still uses ${what}`);
+          step.note(`uninstalling ${predecessor.stack}: it was removed from git and still uses ${what}`);
           removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
             (record) => void removed.push(record),
           );

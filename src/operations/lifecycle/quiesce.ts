@@ -43,6 +43,8 @@ export async function quiesceStack(
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
+  for (const [service, mode] of modes)
+    if (mode === 'stop' || mode === 'pause') note?.(`${mode === 'stop' ? 'stopping' : 'pausing'} ${service}`);
   if (isSwarmStack(ctx, stack)) {
     const services = await planServiceQuiesce(ctx, project, modes, signal);
     if (services.length > 0) state.stack.quiesced.put(stack, services);
@@ -91,6 +93,7 @@ export async function restartQuiesced(
   const quiesced = listQuiescedContainers(ctx, stack);
   if (quiesced.length === 0) return null;
   const cause = getQuiesceCause(ctx, stack);
+  options.note?.('starting the services again');
   const restart = quiesced.some(({ service }) => service) ? restartServices : restartContainers;
   const fault = await restart(ctx, stack, quiesced, options);
   deps.state.stack.quiesced.delete(stack);

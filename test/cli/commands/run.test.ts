@@ -17,7 +17,7 @@ it('the controller logs each hook action of a deploy', async () => {
     for (let tries = 0; tries < 600 && !isDone(); tries++) await sim.run(sim.clock.sleep(100));
     stop.abort();
     const { err } = await sim.run(run);
-    expect(err).toMatch(/shop: 1 sleep 1s\n[\s\S]*shop: 1 sleep 1s: done\n[\s\S]*shop: 1 sleep 2s: done\n/);
+    expect(err).toMatch(/shop: pre_install hook 1: sleep 1s\n[\s\S]*shop: post_install hook 1: sleep 2s\n/);
     expect(err).not.toMatch(/converge|shop-web-1/);
   } finally {
     sim.dispose();

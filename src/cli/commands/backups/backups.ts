@@ -38,12 +38,17 @@ export const backup: Command = {
     const group = textFlag(flags, 'group');
     if ((stack === undefined) === (group === undefined)) throw new UsageError('specify either a stack or --group');
     const full = flags['full'] === true;
+    const startedAtMs = Date.now();
     const result =
       group === undefined
         ? await (await openServices()).backups.create({ stack: stack ?? '', full }, withTransferLine(io, call))
         : await (await openApp()).backups.createGroup({ group, full }, withTransferLine(io, call));
     if (json) io.json(result);
     else io.print(result.archive);
+    const size = formatSize(
+      ('members' in result ? result.members : [result]).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    );
+    io.log(`backed up ${stack ?? `group ${group}`}: ${size} in ${formatElapsed(Date.now() - startedAtMs)}`);
     return EXIT.done;
   },
 };

@@ -38,7 +38,13 @@ export const command: Command = {
       onPreview: (plan) => io.log(formatPlan(io.stderrPainter, plan)),
     });
     if (json) io.json(result);
-    if (details) return reportLocalReconcile(io, details, input.wait);
+    if (details) {
+      const code = reportLocalReconcile(io, details, input.wait);
+      const deployed = 'runs' in result ? result.runs.filter(({ outcome }) => outcome === 'succeeded').length : 0;
+      const failed = details.failures.size;
+      if (deployed + failed > 0) io.log(`${deployed} deployed${failed > 0 ? `, ${failed} failed` : ''}`);
+      return code;
+    }
     if (!('ready' in result)) return EXIT.done;
     if (!json) for (const name of result.ready) io.print(`${name}: Ready`);
     for (const name of result.notReady) io.log(`${name} is not Ready; run \`windlass get ${name}\` for the reason`);

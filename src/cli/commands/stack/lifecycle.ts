@@ -21,7 +21,11 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
       io.log(
         `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
       );
-    io.log(containers.length === 0 ? 'nothing to do' : plural(containers.length, 'container'));
+    io.log(
+      containers.length === 0
+        ? 'nothing to do'
+        : `${action === 'stop' ? 'stopped' : `${action}ed`} ${plural(containers.length, 'container')}`,
+    );
     return 0;
   },
 });

@@ -52,7 +52,7 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const [image, platform] of needs.pull) {
-          ctx.note(`pull ${image}`);
+          ctx.note(`pulling ${image}`);
           await engine.pull(image, ctx.signal, platform, (line) => ctx.note(line));
         }
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull.keys()));
@@ -80,6 +80,7 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
       const { engine } = run.ctx.forStack(evaluated.stack).node;
       const release = await run.worker?.acquire(ctx.signal);
       try {
+        ctx.note(`building ${needs.build.map(({ image }) => image).join(', ')}`);
         await engine.build({
           project: desired.project,
           projectDir: desired.projectDir,

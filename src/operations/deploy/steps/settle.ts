@@ -50,6 +50,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         getTimeout(payload.stack) + runtime.estimateRollout(planned, getTimeout(payload.stack)).settleMs;
       let deadline = clock.nowMs() + timeoutMs;
       let progress = 0;
+      ctx.note('waiting until the services are stable');
       const reportWaiting = createWaitReporter(run.deps, payload.stack, (line) => ctx.note(line));
       let healthySinceMs: number | null = null;
       let samples = 0;

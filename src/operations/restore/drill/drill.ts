@@ -196,7 +196,7 @@ async function restoreAndTest(
       signal,
       id: `${DRILL_RESTORE_PREFIX}${id}-${index}`,
       onTransfer,
-      note: (line) => note(`${scratch}: ${line}`),
+      note,
       backup: () => Promise.reject(new Error('a drill has no live data to back up')),
     });
   }

@@ -1,7 +1,8 @@
 // The state that the parts of one converge share.
-import { CAUSES, type Change } from '../../../core/diff/change.ts';
+import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
+import { formatActivity } from '../../../core/plan/format.ts';
 import type { Desired, DesiredService } from '../../../core/state/desired.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { UpInput } from '../../../ports/container-engine.ts';
@@ -49,7 +50,7 @@ export class ConvergeRun {
   /** Logs a change that is about to be made. Throws if the deploy was cancelled. */
   beginChange(change: Change): void {
     this.signal.throwIfAborted();
-    this.note(`${change.repair} ${change.name}: ${CAUSES[change.cause]}${change.detail ? ` (${change.detail})` : ''}`);
+    this.note(formatActivity(change));
   }
 
   /** Reads the service's current containers from the engine. */

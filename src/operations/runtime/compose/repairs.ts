@@ -78,7 +78,7 @@ async function freeContainerNames(run: ConvergeRun, removed: ReadonlySet<string 
     renamed.add(holder.id);
     const temporaryName = `${holder.id.slice(0, 12)}_${holder.name}`;
     run.note(
-      `rename ${holder.name}: another container of the stack needs its name (${holder.name} → ${temporaryName})`,
+      `renaming ${holder.name}: another container of the stack needs its name (${holder.name} → ${temporaryName})`,
     );
     await run.deps.engine.rename(holder.id, temporaryName, run.signal);
   }

@@ -34,7 +34,7 @@ export async function drainContainers(run: ConvergeRun, containers: readonly Obs
     filterRunning(containers).map(async (container) => {
       const drain = readDrain(run.evaluated, container.service);
       if (!drain) return;
-      run.note(`drain ${container.name}`);
+      run.note(`draining ${container.name}`);
       if (drain.command) await runCommand(run, container, 'drain command', { command: drain.command }, drain.timeoutMs);
       if (drain.delayMs > 0) await run.deps.clock.sleep(drain.delayMs, run.signal);
     }),

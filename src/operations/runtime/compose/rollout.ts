@@ -37,7 +37,7 @@ export async function rollOut(run: ConvergeRun, name: string, config: UpdateConf
   while (old.length > 0) {
     const batch = old.splice(0, config.parallelism);
     if (startsFirst) await rollout.launch(old.length + batch.length, replicas - old.length, true);
-    run.note(`remove ${batch.map((container) => container.name).join(', ')}`);
+    run.note(`removing ${batch.map((container) => container.name).join(', ')}`);
     await retireContainers(run, batch);
     if (!startsFirst) await rollout.launch(old.length, replicas - old.length, false);
     if (old.length > 0 && config.delayMs > 0) await run.deps.clock.sleep(config.delayMs, run.signal);
@@ -92,7 +92,7 @@ class Rollout {
     for (const container of await this.#observeUnchecked()) {
       const isServing = container.state === 'running' && ['healthy', 'none'].includes(container.health);
       if (isServing && before.some(({ id }) => id === container.id)) continue;
-      this.#run.note(`remove ${container.name}: the update failed, and the old containers keep running`);
+      this.#run.note(`removing ${container.name}: the update failed, and the old containers keep running`);
       // The deploy's own signal may be the reason for the failure.
       await this.#run.deps.engine.remove(container.id, AbortSignal.timeout(CLEANUP_MS));
     }

@@ -23,7 +23,7 @@ export async function createContainerFault(
 /** A one-shot service that its restart policy starts again has not failed yet, as in Compose. */
 export async function waitUntilCompleted(run: ConvergeRun, service: string): Promise<void> {
   if (run.getService(service).replicas === 0) return;
-  run.note(`wait until ${service} has completed`);
+  run.note(`waiting until ${service} has completed`);
   for (;;) {
     const containers = await run.observeService(service);
     if (containers.length === 0)
@@ -53,7 +53,7 @@ export async function waitUntilStable(
 ): Promise<void> {
   if (added.length === 0) return;
   const { clock } = run.deps;
-  run.note(`wait until ${added.map(({ name }) => name).join(', ')} ${added.length === 1 ? 'is' : 'are'} healthy`);
+  run.note(`waiting until ${added.map(({ name }) => name).join(', ')} ${added.length === 1 ? 'is' : 'are'} healthy`);
   const ids = new Set(added.map(({ id }) => id));
   const deadlineMs = clock.nowMs() + run.timeoutMs;
   let readySinceMs: number | null = null;

@@ -1,7 +1,8 @@
 // Sends the changes of a diff to the Swarm. Everything that can fail without harm comes first, and only the services
 // that the diff names are sent.
-import { CAUSES, type Change } from '../../../core/diff/change.ts';
+import type { Change } from '../../../core/diff/change.ts';
 import { Fault } from '../../../core/fault.ts';
+import { formatActivity } from '../../../core/plan/format.ts';
 import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compare-specs.ts';
 import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
 import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
@@ -40,9 +41,9 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
   // A pre hook may have scaled a service or created a network since the stack was evaluated.
   const observed = await swarm.observe(signal);
   const findLive = ({ id }: Change): SwarmService | undefined => observed.services.find(({ ID }) => ID === id);
-  const beginChange = ({ repair, name, cause }: Change): void => {
+  const beginChange = (change: Change): void => {
     signal.throwIfAborted();
-    ctx.note(`${repair} ${name}: ${CAUSES[cause]}`);
+    ctx.note(formatActivity(change));
   };
   assertNotHalted(deps, stack, observed);
 
@@ -157,7 +158,7 @@ async function createNetworks(
   const external = missing.find(({ isExternal }) => isExternal);
   if (external) throw new Fault('ENGINE_REFUSED', formatMissingNetwork(external.spec.Name));
   for (const { spec } of missing) {
-    ctx.note(`create network ${spec.Name}`);
+    ctx.note(`creating network ${spec.Name}`);
     await swarm.createNetwork(spec, ctx.signal);
   }
 }

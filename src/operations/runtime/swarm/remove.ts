@@ -48,9 +48,9 @@ export async function removeLeftovers(
   if (!desired.swarm) return;
   try {
     for (const { Id, Name } of listUndeclaredNetworks(desired, await swarm.observe(ctx.signal)))
-      if (await swarm.removeNetwork(Id, ctx.signal)) ctx.note(`remove network ${Name}`);
+      if (await swarm.removeNetwork(Id, ctx.signal)) ctx.note(`removed network ${Name}`);
     for (const name of await removeUnusedFiles(swarm, desired.project, desired.swarm, ctx.signal))
-      ctx.note(`remove ${name}`);
+      ctx.note(`removed ${name}`);
   } catch (error) {
     ctx.signal.throwIfAborted();
     ctx.note(`warning: cannot remove unused objects: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);

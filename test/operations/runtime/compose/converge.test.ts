@@ -230,7 +230,7 @@ describe('one apply', () => {
     const notes: string[] = [];
     await sim.apply({ progress: { onNote: (...[, , , , line]) => void notes.push(line) } });
     // The temporary name is reported too.
-    expect(notes).toContainEqual(expect.stringMatching(/^rename shop-.-1: .*\(shop-.-1 → [0-9a-f]{12}_shop-.-1\)/));
+    expect(notes).toContainEqual(expect.stringMatching(/^renaming shop-.-1: .*\(shop-.-1 → [0-9a-f]{12}_shop-.-1\)/));
     await sim.apply();
     expect(await sim.apply()).toBeNull();
     expect(idOf('shop-b-1')).toBe(b);
