@@ -1,4 +1,4 @@
-// Defines the trust anchor: the fleet's identity, stored on the controller's host where a git push cannot change it.
+// Defines the trust anchor: the fleet's identity, which is read from the controller's host and never from git.
 
 export interface TrustAnchor {
   readonly fleetId: string;

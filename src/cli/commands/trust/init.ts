@@ -101,6 +101,10 @@ export const init: Command = {
           'why',
           'the controller trusts only the anchor in its own configuration; trust/anchor.yaml is a hint for the CLI',
         ),
+        formatDetailRow(
+          'note',
+          'with deploy: none, anyone who can push can run a container as root and bypass requests; see docs/security.md',
+        ),
       ].join('\n'),
     );
     return published.hasFailed ? EXIT.failed : EXIT.done;
