@@ -1,4 +1,5 @@
-// Tests that the commands in the guides to approvals parse, and that the walkthrough works from start to finish.
+// Tests that the commands in the reference on requests parse, and that its shell blocks work with squash merges and
+// signed deploys.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,9 +12,11 @@ import { PROGRAM, warmStart } from '../program.ts';
 import { windlass } from './fake-terminal.ts';
 
 const readPage = (name: string): string => readFileSync(resolve(import.meta.dirname, `../../docs/${name}.md`), 'utf8');
-const text = ['approvals', 'pull-requests', 'signed-deploys', 'policy', 'restore'].map(readPage).join('\n');
+const PAGES = ['reference/requests', 'reference/policy', 'reference/pull-requests', 'reference/restores', 'security'];
+const text = PAGES.map(readPage).join('\n');
 const blocks = [...text.matchAll(/```sh\n([\s\S]*?)```/g)].flatMap(([, block = '']) => block.split('\n'));
-const lines = blocks.filter((line) => line.startsWith('windlass ')).map((line) => line.replace(/ +#.*| > .*/g, ''));
+const inline = [...text.matchAll(/`(windlass [a-z][^`…]*)`/g)].map(([, command = '']) => command);
+const lines = [...new Set([...blocks, ...inline])].filter((line) => line.startsWith('windlass '));
 
 it('shows commands', () => {
   expect(lines.length).toBeGreaterThan(8);
@@ -52,7 +55,7 @@ it('shows a whole windlass.yaml that is valid', () => {
   expect(value).toMatchObject({ kind: 'Controller', trust: { deploy: 'none', anchor: { ref: 'refs/heads/main' } } });
 });
 
-describe('following the guide', () => {
+describe('following the reference', () => {
   const findBlock = (heading: string, command: string): string => {
     const section = text.slice(text.indexOf(`\n${heading}\n`));
     const found = [...section.matchAll(/```sh\n([\s\S]*?)```/g)].find(([, block]) => block?.includes(command));
@@ -61,7 +64,7 @@ describe('following the guide', () => {
   /** Splits a block at the comments that state who runs each part. */
   const parts = (block: string): readonly string[] => block.split(/^(?=# )/m);
   /** No controller runs here, so there is no status document in which to look up `latest`. */
-  const withFullId = (script: string): string => script.replace('--archive latest', `--archive ${'4b'.repeat(32)}`);
+  const request = `windlass request restore shop --archive ${'4b'.repeat(32)} --reason "the orders were overwritten"`;
   const ready = { code: 0, out: expect.stringContaining('state      ready') };
 
   /** Creates a bare repository with one stack, a clone for each signer, and one for a forge that has no signing key. */
@@ -136,28 +139,40 @@ describe('following the guide', () => {
 
   it('gets the request of one person ready with one command', () => {
     const { runAs, controller, installAnchor } = createFleet(['anna']);
-    runAs('anna', findBlock('## One person', 'windlass trust init'));
+    runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --threshold 1 --push > ../anchor.txt');
     installAnchor();
-    const [command = ''] = findBlock('## One person', 'windlass request').split('\n');
-    const id = runAs('anna', withFullId(command));
+    const id = runAs('anna', `${request} --push`);
     expect(controller(`requests ${id}`)).toMatchObject(ready);
+  }, 300_000);
+
+  it('runs the request of a closed pull request that is merged after all, unless it was withdrawn', () => {
+    const { runAs, controller, findBranch, installAnchor } = createFleet(['anna']);
+    runAs('anna', 'windlass trust init --admin anna=$HOME/.ssh/id_ed25519.pub --push > ../anchor.txt');
+    installAnchor();
+    const id = runAs('anna', `${request} --pr`);
+    const branch = findBranch();
+    const commit = runAs('forge', `git rev-parse ${branch}`);
+    runAs('forge', `git push -q origin :${branch.replace('origin/', '')}`);
+    runAs('forge', `git merge -q --squash ${commit}; git commit -q -m Squash; git push -q`);
+    expect(controller(`requests ${id}`)).toMatchObject(ready);
+
+    runAs('anna', `windlass withdraw ${id} --push --yes`);
+    expect(controller(`requests ${id}`).out).toContain('state      withdrawn');
   }, 300_000);
 
   it("gets a team's request ready, also with `trust.deploy: head`, and replaces a lost key", () => {
     const { inFolder, runAs, controller, findBranch, squash, installAnchor } = createFleet(['anna', 'bert', 'cleo']);
-    for (const file of ['anna.pub', 'bert.pub', 'cleo.asc'])
-      cpSync(inFolder(file.slice(0, 4), '.ssh/id_ed25519.pub'), inFolder('anna/fleet', file));
-    runAs('anna', findBlock('## A team', 'windlass trust init'));
+    const admins = ['anna', 'bert', 'cleo'].map((name) => `--admin ${name}=${inFolder(name, '.ssh/id_ed25519.pub')}`);
+    runAs('anna', `windlass trust init ${admins.join(' ')} --threshold 2 --pr > ../anchor.txt`);
     squash();
     installAnchor();
 
-    const [ask = '', approve = ''] = parts(findBlock('## A team', 'windlass request restore'));
-    const id = runAs('anna', withFullId(ask));
-    for (const user of ['bert', 'cleo']) runAs(user, approve.replace('restore-shop-20261201-4f2a', id));
+    const id = runAs('anna', `${request} --pr`);
+    for (const user of ['bert', 'cleo']) runAs(user, `windlass approve ${id} --push`);
 
     cpSync(inFolder('fleet.git'), inFolder('copy.git'), { recursive: true });
     cpSync(inFolder('state'), inFolder('copy-state'), { recursive: true });
-    const mergeInClone = findBlock('## Merge in a clone', 'git merge').replace(/origin\/\S+/, findBranch());
+    const mergeInClone = findBlock('### Merge in a clone', 'git merge').replace(/origin\/\S+/, findBranch());
     const setRemote = (name: string) => `git remote set-url origin ${inFolder(name)}`;
     runAs('cleo', `${setRemote('copy.git')}\n${mergeInClone}\n${setRemote('fleet.git')}`);
     const inClone = { file: 'head.yaml', state: 'copy-state', source: 'copy.git' };
@@ -167,13 +182,13 @@ describe('following the guide', () => {
     expect(controller(`requests ${id}`)).toMatchObject(ready);
     const stuck = controller(`requests ${id}`, { file: 'head.yaml' });
     expect(stuck.err).toMatch(/not accepted \(NotVerified: .*git commit -S --allow-empty/s);
-    runAs('bert', findBlock('## After an unsigned commit', '--allow-empty'));
+    runAs('bert', findBlock('### After an unsigned commit', '--allow-empty'));
     expect(controller(`requests ${id}`, { file: 'head.yaml' })).toMatchObject(ready);
 
     const readKey = (path: string): string => readFileSync(inFolder(path), 'utf8').split(' ')[1] ?? '';
-    cpSync(inFolder('anna/fleet/anna.pub'), inFolder('revoked'));
+    cpSync(inFolder('anna/.ssh/id_ed25519.pub'), inFolder('revoked'));
     runAs('anna', 'ssh-keygen -q -t ed25519 -N "" -f ~/new');
-    const [draft = '', propose = '', sign = ''] = parts(findBlock('## Key loss', 'windlass trust policy'));
+    const [draft = '', propose = '', sign = ''] = parts(findBlock('## Publish a new version', 'windlass trust policy'));
     runAs('bert', draft);
     const policy = inFolder('bert/fleet/trust/policy/v0002.yaml');
     writeFileSync(policy, readFileSync(policy, 'utf8').replace(readKey('revoked'), readKey('anna/new.pub')));
