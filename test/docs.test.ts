@@ -1,0 +1,102 @@
+// Checks the documentation against the repository: links, the index, YAML examples, npm scripts and paths in the code.
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { parseAllDocuments, stringify } from 'yaml';
+import { API_VERSION, KINDS, type Kind } from '../src/core/spec/kinds/registry.ts';
+import { checkText } from '../src/core/spec/validate/check-document.ts';
+
+const ROOT = resolve(import.meta.dirname, '..');
+const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
+const findFiles = (...patterns: string[]): string[] =>
+  globSync(patterns, { cwd: ROOT, withFileTypes: true })
+    .flatMap((entry) => (entry.isFile() ? relative(ROOT, resolve(ROOT, entry.parentPath, entry.name)) : []))
+    .sort();
+const PAGES = findFiles('*.md', '{apps,bench,dashboard/src,deploy,docs,src,test}/**/*.md', 'fixtures/*/README.md');
+
+const stripCodeBlocks = (text: string): string => text.replaceAll(/^ *```[\s\S]*?^ *```/gm, '');
+
+/** Returns the anchors that GitHub and GitLab generate for the headings. */
+const listAnchors = (page: string): string[] =>
+  [...stripCodeBlocks(read(page)).matchAll(/^#+ (.+)$/gm)].map((match) =>
+    match[1]!
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-'),
+  );
+
+/** Returns the page's local links as paths from the root, with their anchors. */
+const listLinks = (page: string): string[] =>
+  [...stripCodeBlocks(read(page)).matchAll(/\]\(([^):]+)\)/g)].map(([, link = '']) =>
+    link.startsWith('#') ? page + link : join(dirname(page), link),
+  );
+
+function isBroken(link: string): boolean {
+  const [file = '', anchor] = link.split('#');
+  return !existsSync(join(ROOT, file)) || (anchor !== undefined && !listAnchors(file).includes(anchor));
+}
+
+describe('links', () => {
+  it.each(PAGES)('in %s lead to a file and a heading', (page) => {
+    expect(listLinks(page).filter(isBroken)).toEqual([]);
+  });
+
+  it('lead from the index to every page, directly or through the index of its folder', () => {
+    const linked = ['docs/README.md', 'docs/design/README.md'].flatMap(listLinks).map((link) => link.split('#')[0]);
+    expect(findFiles('docs/**/*.md').filter((page) => !linked.includes(page))).toEqual(['docs/README.md']);
+  });
+
+  it('in messages, comments and schemas lead to a page and a heading', () => {
+    const named = findFiles('{src,dashboard/src,schemas,deploy,scripts,apps,bench}/**').flatMap((file) =>
+      [...read(file).matchAll(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g)].map(([link]) => ({ file, link })),
+    );
+    expect(named.length).toBeGreaterThan(5);
+    expect(named.filter(({ link }) => isBroken(link))).toEqual([]);
+  });
+});
+
+it('the pages name only npm scripts that exist', () => {
+  const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
+  const named = PAGES.flatMap((page) => [...read(page).matchAll(/\bnpm (?:run |(?=test|start))([a-z][a-z:-]*)/g)]);
+  expect(named.length).toBeGreaterThan(5);
+  expect(named.map((match) => match[1]!).filter((name) => !(name in scripts))).toEqual([]);
+});
+
+it('the install commands name the tarball of this version', () => {
+  const { version } = JSON.parse(read('package.json')) as { version: string };
+  for (const page of ['README.md', 'docs/install.md']) expect(read(page), page).toContain(`windlass-${version}.tgz`);
+});
+
+describe('YAML examples', () => {
+  const YAML_BLOCK = /^( *)```yaml\n([\s\S]*?)^ *```/gm;
+  const YAML_HEREDOC = /^()(?:\$ )?cat >>? ?\S+\.ya?ml <<'EOF'\n([\s\S]*?)^EOF$/gm;
+  const examples = PAGES.flatMap((page) =>
+    [...read(page).matchAll(YAML_BLOCK), ...read(page).matchAll(YAML_HEREDOC)].flatMap(([, , text = '']) =>
+      parseAllDocuments(text).map((document) => ({ page, text, document })),
+    ),
+  );
+
+  /** An excerpt has no header, so it may belong to any of the kinds that have all of its keys. */
+  const guessKinds = (keys: string[]): Kind[] =>
+    (['Stack', 'Fleet', 'Controller'] as const).filter((kind) => keys.every((key) => key in KINDS[kind].properties));
+
+  it('are well-formed', () => {
+    expect(examples.filter(({ document }) => document.errors.length > 0).map(({ text }) => text)).toEqual([]);
+  });
+
+  it('are valid as documents of Windlass, or as excerpts of one', () => {
+    let checked = 0;
+    for (const { page, text, document } of examples) {
+      // `KEY` stands for a public key.
+      const value = document.toJS({ reviver: (_key, item) => (item === 'KEY' ? `${'A'.repeat(43)}=` : item) });
+      const kinds = value.apiVersion === API_VERSION ? [value.kind as Kind] : guessKinds(Object.keys(value));
+      if (kinds.length === 0) continue;
+      checked++;
+      const [fewest] = kinds
+        .map((kind) => checkText(kind, page, stringify({ apiVersion: API_VERSION, kind, ...value })).diagnostics)
+        .sort((a, b) => a.length - b.length);
+      expect.soft(fewest, `${page}:\n${text}`).toEqual([]);
+    }
+    expect(checked).toBeGreaterThan(20);
+  });
+});
