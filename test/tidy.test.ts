@@ -29,6 +29,36 @@ const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   main: ['*'],
 };
 
+/** The parts of src/operations, from the bottom. Each may import only its own tier and those below. */
+const OPERATION_TIERS: readonly (readonly string[])[] = [
+  ['dependencies.ts', 'fenced-ports.ts', 'stack-paths.ts', 'transfer-meter.ts'],
+  ['guards'],
+  ['nodes'],
+  ['source'],
+  ['trust'],
+  // These are the stages of one resolve, and share its state.
+  ['resolve', 'overlay', 'sops', 'mounted-files'],
+  ['images'],
+  ['runtime'],
+  ['hooks'],
+  ['reconcile'],
+  ['lifecycle'],
+  ['deploy'],
+  ['archive'],
+  ['backup'],
+  ['restore'],
+  ['requests'],
+  ['published'],
+  ['preview', 'pull-requests'],
+  ['notify'],
+];
+
+/** The imports against that order. This list may only shrink. */
+const TIER_EXCEPTIONS = [
+  'source/accept-revision.ts → overlay/setting.ts',
+  'source/verify-revision.ts → trust/verify-deploy.ts',
+];
+
 /** Libraries that only the listed folders may import. */
 const CONFINED: Record<string, readonly string[]> = {
   pino: ['cli'],
@@ -115,6 +145,19 @@ describe('source layout', () => {
     expect(violations).toEqual([]);
   });
 
+  it('keeps the tiers of src/operations', () => {
+    const inOperations = (path: string): string => relative(join(SRC, 'operations'), path);
+    const getPart = (path: string): string => inOperations(path).split('/')[0]!;
+    const getTier = (path: string): number => OPERATION_TIERS.findIndex((parts) => parts.includes(getPart(path)));
+    // The context assembles the services of all tiers, and every operation receives it.
+    const isTiered = (path: string): boolean => !['..', 'context.ts'].includes(getPart(path));
+    expect(new Set(FILES.filter(isTiered).map(getPart))).toEqual(new Set(OPERATION_TIERS.flat()));
+    const upward = LOCAL_IMPORTS.filter(
+      ({ file, path }) => isTiered(file) && isTiered(path) && getTier(path) > getTier(file),
+    ).map(({ file, path }) => `${inOperations(file)} → ${inOperations(path)}`);
+    expect(upward.sort()).toEqual(TIER_EXCEPTIONS);
+  });
+
   it('has no import cycle, type imports included', () => {
     const edges = new Map<string, string[]>();
     for (const edge of LOCAL_IMPORTS) edges.set(edge.file, [...(edges.get(edge.file) ?? []), edge.path]);
@@ -199,7 +242,30 @@ describe('source layout', () => {
   it.each([
     ['.appendEvent(', ['state/event-bus.ts']],
     // The drill's call guards synchronous work, which needs no abort signal.
-    ['acquireLeases(', ['operations/restore/drill/drill.ts', 'operations/guards/with-leases.ts', 'state/leases.ts']],
+    ['acquireLeases(', ['operations/guards/with-leases.ts', 'operations/restore/drill/drill.ts', 'state/leases.ts']],
+    // Everything else takes its leases through the gate. Requests own the states that the gate checks.
+    [
+      'withLeases(',
+      [
+        'operations/guards/switch-lock.ts',
+        'operations/guards/with-stack-run.ts',
+        'operations/requests/confirm-plan.ts',
+        'operations/requests/execute-request.ts',
+        'operations/restore/clone/move-to-node.ts',
+        'operations/restore/clone/move.ts',
+        'operations/restore/drill/drill.ts',
+        'operations/restore/transfer-hooks.ts',
+      ],
+    ],
+    [
+      '.putRun(',
+      [
+        'operations/guards/interrupted-runs.ts',
+        'operations/guards/run-recorder.ts',
+        'operations/hooks/run-history.ts',
+        'state/run-results.ts',
+      ],
+    ],
   ])('confines %s to its entry points', (call, allowed) => {
     expect(
       FILES.filter((file) => TEXTS.get(file)!.includes(call))

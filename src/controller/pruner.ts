@@ -1,8 +1,9 @@
 // Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
+
 import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';
-import { findClaimingRequest } from '../operations/guards/claimed-stacks.ts';
+import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { uninstallUndeclared } from '../operations/lifecycle/prune.ts';
 import { findNodeGuard, planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { DATA_HANDOVER } from '../operations/reconcile/blocked-renames.ts';
@@ -10,7 +11,6 @@ import type { Handover } from '../operations/reconcile/handover.ts';
 import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { listInventory } from '../state/inventory.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
-import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { Recovery } from './recovery.ts';
 import { type NodeScope, RETRY_MS } from './scope.ts';
@@ -87,9 +87,7 @@ export class Pruner {
     // The reconcile that follows the recovery prunes the stack.
     if (this.#recovery.isRecovering(applied.stack)) return true;
     // The resync that follows the request prunes the stack.
-    const { deps } = this.#scope;
-    if (findClaimingRequest(deps, applied.stack) !== null) return true;
-    if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === applied.stack)) return true;
+    if (findBlocker(this.#scope.deps, 'prune', { stack: applied.stack })) return true;
     // The running deploy is superseded first. The reconcile that follows it prunes the stack.
     if (this.#deploys.has(applied.stack)) {
       this.#scope.queue.add(applied.stack, trigger);

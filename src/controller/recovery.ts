@@ -10,7 +10,7 @@ import {
 import { buildRestoreOptions } from '../operations/requests/request-operation.ts';
 import { isRestoreRunning, resumeRestore } from '../operations/restore/restore.ts';
 import { isLocked } from '../state/leases.ts';
-import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
+import { findUnfinishedRestore, listUnfinishedRestores } from '../state/unfinished-restores.ts';
 import type { NodeMonitor } from './node-monitor.ts';
 import type { NodeScope } from './scope.ts';
 
@@ -114,8 +114,7 @@ export class Recovery {
         this.#recovering.delete(stack);
         if (this.#scope.stop.aborted) return;
         this.#scope.queue.add(stack, 'hooks finished');
-        if (listUnfinishedRestores(this.#scope.deps).some(({ plan }) => plan.target === stack))
-          await this.resumeRestores();
+        if (findUnfinishedRestore(this.#scope.deps, stack)) await this.resumeRestores();
       });
     this.#recovering.set(stack, finished);
   }

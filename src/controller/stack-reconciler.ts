@@ -7,7 +7,8 @@ import type { Outcome } from '../core/status/outcome.ts';
 import type { Observer } from '../engine/observer.ts';
 import { deploy } from '../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../operations/deploy/rollback.ts';
-import { findClaimingRequest } from '../operations/guards/claimed-stacks.ts';
+import { BLOCKING_STATES } from '../operations/guards/blocking-states.ts';
+import { findBlocker } from '../operations/guards/find-blocker.ts';
 import { isQuiescedByBackup } from '../operations/guards/quiesce-records.ts';
 import { listOutgoingStacks, publishUninstalled } from '../operations/lifecycle/prune.ts';
 import { conclude } from '../operations/reconcile/conclude.ts';
@@ -126,9 +127,10 @@ export class StackReconciler {
     }
     // A stack that git declares on its new node during a move lacks only what the request is bringing.
     const arrival =
-      evaluation.kind !== 'evaluated' && deps.store.applied(name) === null ? findClaimingRequest(deps, name) : null;
-    if (arrival !== null)
-      return reporter.updateStatus(name, null, { kind: 'held', reason: `request ${arrival} is running` });
+      evaluation.kind !== 'evaluated' && deps.store.applied(name) === null
+        ? BLOCKING_STATES.claim(deps, { stack: name })
+        : null;
+    if (arrival) return reporter.updateStatus(name, null, { kind: 'held', reason: arrival.reason });
     if (evaluation.kind !== 'evaluated')
       return this.#reportBlocked(run, index, getEvaluatedStack(evaluation), getBlockedOutcome(evaluation));
     // The hold is bound to the declaration in git, which a rolled back stack is not evaluated at.
@@ -212,10 +214,9 @@ export class StackReconciler {
     // While the applied revision is healed, the newer one keeps waiting for its dependency.
     if (decision.kind !== 'heal') this.#parts.dependencyGate.setBlocker(name, blocker);
     if (decision.kind === 'wait') return this.#reportBlocked(run, evaluated.index, evaluated, decision.outcome);
-    const request = decision.kind === 'deploy' ? findClaimingRequest(deps, name) : null;
+    const blocked = findBlocker(deps, decision.kind, { stack: name, restoring: run.restoring });
     // The resync that follows the request deploys the stack.
-    if (request !== null)
-      return reporter.updateStatus(name, evaluated, { kind: 'held', reason: `request ${request} is running` });
+    if (blocked) return reporter.updateStatus(name, evaluated, { kind: 'held', reason: blocked.reason });
     // An interrupted heal may itself have stopped the containers.
     if (decision.kind === 'heal' && grace && evaluated.attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(evaluated, [], run.trigger);

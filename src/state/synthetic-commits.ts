@@ -1,4 +1,5 @@
 // Deletes the synthetic commits and archive pins that restored stacks no longer need.
+import type { Applied } from '../core/state/applied.ts';
 import { parseArchivePin } from './codecs/archive-pin.ts';
 import type { State } from './state.ts';
 
@@ -14,4 +15,14 @@ export function releaseRestorePins(state: State): void {
   const needed = new Set(state.archive.syntheticCommits.list().map((commit) => commit.archive));
   for (const [archive, reason] of state.archive.pins.entries())
     if (parseArchivePin(reason)?.kind === 'restored' && !needed.has(archive)) state.archive.pins.delete(archive);
+}
+
+/** Whether a request created the stack, even if git has declared it since. */
+export const isCreatedByRequest = (state: State, applied: Applied): boolean =>
+  !applied.prune && state.archive.syntheticCommits.get(applied.revision) !== null && !isTemporaryStack(state, applied);
+
+/** Whether this is the temporary stack of a drill or of a restore's first boot. */
+export function isTemporaryStack(state: State, { revision }: Applied): boolean {
+  const commit = state.archive.syntheticCommits.get(revision);
+  return commit !== null && (commit.isolated === true || commit.enclosed !== undefined);
 }

@@ -15,3 +15,6 @@ export const listUnfinishedRestores = ({ state }: { readonly state: State }): re
     .list()
     .filter((unfinished) => unfinished.endedAtMs === 0 && !unfinished.id.startsWith(DRILL_RESTORE_PREFIX))
     .sort((a, b) => a.startedAtMs - b.startedAtMs);
+
+export const findUnfinishedRestore = (deps: { readonly state: State }, stack: string): RestoreRecord | null =>
+  listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack) ?? null;

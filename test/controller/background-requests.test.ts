@@ -1,11 +1,15 @@
 // Tests what the controller does while a request is planned or executed. The evaluation of signatures is mocked.
+
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openLedger } from '../../src/adapters/sqlite/ledger.ts';
+import { App } from '../../src/app/app.ts';
 import { Controller } from '../../src/controller/controller.ts';
 import type { Request } from '../../src/core/spec/kinds/request.ts';
 import { OperationContext } from '../../src/operations/context.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import { runRequests } from '../../src/operations/requests/run-requests.ts';
+import { leaseName } from '../../src/state/stack-lease.ts';
+import { QUIET_CALL } from '../app/quiet-call.ts';
 import { CrashingProcess, never, RestoreWorld } from '../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (_tip: string): unknown => ({}) }));
@@ -111,21 +115,27 @@ async function setUp(stage: 'planning' | 'execution') {
       await until(() => blocked.count > 0);
       return controller;
     },
-    async crashInRestore(): Promise<void> {
+    runRequests: () => sim.run(runRequests(new OperationContext({ ...sim.deps, trust }), firstTip, never)),
+    async crashBefore(call: string): Promise<void> {
       const process = new CrashingProcess();
-      process.crashBefore = 'payloads.write';
+      process.crashBefore = call;
       world.restart(process);
       await sim.run(runRequests(new OperationContext({ ...sim.deps, trust }), firstTip, never)).catch(() => {});
       expect(process.hasCrashed).toBe(true);
       world.restart();
+    },
+    async apply({ hasLedger }: { hasLedger: boolean }) {
+      const call = { ...QUIET_CALL, onPreview: () => {}, confirm: async () => {} };
+      const app = new App({ ...sim.deps, trust: hasLedger ? trust : null });
+      return (await sim.run(app.deployments.apply({ stacks: [], prune: true }, call))).details.view;
     },
   };
 }
 
 describe('while a restore runs', () => {
   it.each(['new', 'resumed after a crash'])('other stacks are deployed and healed: %s', async (kind) => {
-    const { world, sim, start, crashInRestore, until, open, state, image, blocked } = await setUp('execution');
-    if (kind !== 'new') await crashInRestore();
+    const { world, sim, start, crashBefore, until, open, state, image, blocked } = await setUp('execution');
+    if (kind !== 'new') await crashBefore('payloads.write');
     await start();
     sim.source.push({ ...FILES, 'blog/compose.yaml': compose('web:1') });
     await until(() => image('blog') === 'web:1' && sim.deps.store.attempt('blog') === null);
@@ -172,6 +182,45 @@ describe('while a restore runs', () => {
     await until(() => blocked.count > 0);
     open();
     expect(await sim.run(ended)).toEqual([[], 'succeeded']);
+  });
+});
+
+describe('a claim', () => {
+  it.each([{ hasLedger: true }, { hasLedger: false }])('outlasts a crash, a push and an apply: %o', async (cli) => {
+    const { world, sim, start, crashBefore, apply, until, open, state, image } = await setUp('execution');
+    await crashBefore('store.putRun');
+    expect([state(), sim.deps.state.request.restores.ids()]).toEqual(['executing', []]);
+    sim.source.push({ 'shop/compose.yaml': compose('web:1'), 'blog/compose.yaml': compose('web:1') });
+    expect([...(await apply(cli)).held.keys()]).toEqual(['shop']);
+    expect([image('shop'), image('blog')]).toEqual(['busybox:1', 'web:1']);
+    await start();
+    open();
+    await until(() => state() === 'succeeded');
+    expect(world.readMount('shop-web-1', '/data')).toBe('archived');
+  });
+
+  it('is not made while another process deploys the stack', async () => {
+    const { sim, runRequests, ledger, state } = await setUp('execution');
+    sim.deps.store.acquire(leaseName('shop'), 'apply', 1e9, sim.clock.nowMs());
+    await runRequests();
+    expect([state(), ledger.findClaim('back')]).toEqual(['scheduled', null]);
+    sim.deps.store.release(leaseName('shop'), 'apply');
+    await runRequests();
+    expect(state()).toBe('succeeded');
+  });
+
+  it('that was never made leaves no plan that blocks a command without the ledger', async () => {
+    const { sim, runRequests, ledger, rejectedAt, apply, image } = await setUp('execution');
+    const crash = vi.spyOn(ledger, 'claim').mockImplementationOnce(() => {
+      throw new Error('crashed');
+    });
+    await expect(runRequests()).rejects.toThrow('crashed');
+    expect(sim.deps.state.request.intents.ids()).toEqual(['back']);
+    rejectedAt.add(await sim.source.fetch());
+    await runRequests();
+    sim.source.push({ 'shop/compose.yaml': compose('web:1') });
+    await apply({ hasLedger: false });
+    expect([image('shop'), crash.mock.calls.length]).toEqual(['web:1', 1]);
   });
 });
 

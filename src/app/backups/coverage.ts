@@ -7,7 +7,7 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listMountCoverage } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isTemporaryStack } from '../../operations/reconcile/request-stacks.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Call } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 

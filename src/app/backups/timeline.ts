@@ -3,8 +3,8 @@ import { Fault } from '../../core/fault.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { isTemporaryStack } from '../../operations/reconcile/request-stacks.ts';
 import type { LastDrill } from '../../state/records/drill.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { type ArchiveSummary, listArchives } from './list.ts';
 

@@ -3,19 +3,20 @@
 import { Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonStack } from '../../operations/lifecycle/abandon.ts';
 import { listOutgoingStacks, type PruneOutcome, uninstallUndeclared } from '../../operations/lifecycle/prune.ts';
 import { type PrunePlan, planNamedPrune, planPrune } from '../../operations/lifecycle/prune-plan.ts';
 import { listOrphanedVolumes } from '../../operations/lifecycle/uninstall.ts';
 import { findBlockedRenames } from '../../operations/reconcile/blocked-renames.ts';
 import type { Handover } from '../../operations/reconcile/handover.ts';
-import { deleteRequestStack, isTemporaryStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
+import { deleteRequestStack, listRequestStacks } from '../../operations/reconcile/request-stacks.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import { filterByNode, listInventory } from '../../state/inventory.ts';
 import type { OrphanedVolume } from '../../state/records/volume.ts';
+import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { toNodeFault } from '../nodes/node-fault.ts';
 import { fetchFleet } from '../source.ts';
-import { assertNotRestoring } from '../stacks/holds.ts';
 import { previewUninstallHooks } from './plan.ts';
 
 /**
@@ -44,7 +45,7 @@ export async function previewPrune(
     names.length > 0
       ? planNamedPrune(snapshot.fleet, inventory, names)
       : planPrune(snapshot.fleet, inventory, settings.pruneLimit);
-  for (const name of names) assertNotRestoring(ctx, name);
+  for (const stack of names) assertUnblocked(ctx.deps, 'prune', { stack });
   for (const applied of names.length > 0 ? prunePlan.removable : [])
     if (isTemporaryStack(state, applied))
       throw new Fault(

@@ -1,17 +1,21 @@
 // Selects the stacks that a manual run deploys, and those that it leaves held or waiting.
+
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { findBlocker } from '../../operations/guards/find-blocker.ts';
 import {
   findDeployHold,
   findPendingRestoreHold,
   NO_PENDING_RESTORES,
+  toHold,
 } from '../../operations/reconcile/current-hold.ts';
 import { decide } from '../../operations/reconcile/decide.ts';
+import { needsWork } from '../../operations/reconcile/needs-work.ts';
 import type { Policy } from '../../operations/reconcile/policy.ts';
 import { collectStackFacts } from '../../operations/reconcile/stack-facts.ts';
-import type { EvaluatedStack, StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
+import { type EvaluatedStack, getDeployKind, type StackEvaluation } from '../../operations/resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 
@@ -57,12 +61,17 @@ export async function findHolds(
     const { findPendingRestores } = await import('../../operations/requests/pending-restores.ts');
     pending = await findPendingRestores(deps, snapshot.revision.commit);
   }
-  const unfinished = listUnfinishedRestores(deps);
+  const restoring = listUnfinishedRestores(deps);
+  const findBlockedWork = (evaluated: EvaluatedStack): Hold | null => {
+    const subject = { stack: evaluated.name, restoring };
+    const blocker = needsWork(evaluated) ? findBlocker(deps, getDeployKind(evaluated), subject) : null;
+    return blocker && toHold(deps, blocker);
+  };
   const held = new Map<string, Hold>();
   for (const evaluation of evaluations) {
     const hold =
       evaluation.kind === 'evaluated'
-        ? findDeployHold(deps, evaluation.stack, pending, unfinished)
+        ? (findDeployHold(deps, evaluation.stack, pending, restoring) ?? findBlockedWork(evaluation))
         : findPendingRestoreHold(deps, pending, evaluation.name);
     if (hold) held.set(evaluation.name, hold);
   }

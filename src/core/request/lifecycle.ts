@@ -150,3 +150,7 @@ export interface RequestSnapshot {
 
 /** The stored reason of a request that is authorised but blocked. */
 export const WAITING_REASON = 'waits';
+
+/** Whether the request has spent its approvals and has not ended. */
+export const isClaimed = (snapshot: Pick<RequestSnapshot, 'state'> | null): boolean =>
+  snapshot?.state === 'claimed' || snapshot?.state === 'executing';

@@ -4,11 +4,11 @@ import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/a
 import { encodeManifest } from '../../core/archive/manifest.ts';
 import { markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { HookRecord } from '../../core/status/event.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
@@ -18,9 +18,8 @@ import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { resolveBackupSettings } from '../archive/backup-settings.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
-import { getActiveMove } from '../guards/quiesce-records.ts';
-import { assertDataNotSwitching } from '../guards/switch-lock.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import type { RunRecorder } from '../guards/run-recorder.ts';
+import { withStackRun } from '../guards/with-stack-run.ts';
 import { loadBackupSpec } from '../hooks/backup-spec.ts';
 import { type HookSubject, loadDeployedSubject } from '../hooks/load-revision.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
@@ -78,81 +77,61 @@ export async function backup(parent: OperationContext, stack: string, options: B
   const isRescue = options.isNested === true && options.move !== undefined;
   const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? deps.store.applied(stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
-  return withLeases(deps, options.isNested ? [] : [stack], { signal: options.signal, exclusive: true }, (signal) => {
-    const move = getActiveMove(ctx, stack);
-    if (move !== null && move !== options.move)
-      throw new Fault('LOCK_HELD', `cannot back up stack ${stack}: it is stopped for move request ${move}`);
-    assertDataNotSwitching(deps, applied.desired);
-    return runBackup(ctx, applied, { ...options, signal });
-  });
+  const { signal, isNested, move: request } = options;
+  return withStackRun(
+    deps,
+    { operation: isNested ? 'backup-step' : 'backup', stack, request, desired: applied.desired },
+    { signal, leases: isNested ? [] : [stack], exclusive: true, fallback: 'ARCHIVE_FAILED' },
+    (signal, run) => runBackup(ctx, applied, { ...options, signal }, run),
+  );
 }
 
-async function runBackup(ctx: OperationContext, applied: Applied, options: BackupOptions): Promise<BackupResult> {
-  const { deps } = ctx;
-  const { store, state, clock } = deps;
-  const { signal, purpose = 'backup' } = options;
-  const { stack } = applied;
-  const hooks: HookRecord[] = [];
-  const run: RunRecord = {
-    id: clock.id(),
-    stack,
-    operation: 'backup',
-    trigger: options.trigger ?? 'cli',
-    revision: applied.revision,
-    digest: applied.desired.digest,
-    startedAtMs: clock.nowMs(),
-    endedAtMs: 0,
-    outcome: 'running',
-    message: '',
-    changes: [],
-  };
-  const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
-    store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
-  try {
-    store.putRun(run);
-    if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
-    await unquiesceStack(ctx, stack, signal, options.move);
-    const subject = await loadDeployedSubject(ctx, applied, signal);
-    // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
-    if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
-    const restartFaults: Fault[] = [];
-    const work = (isCold = options.move !== undefined) =>
-      writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
-    const result = options.isNested
-      ? await work(
-          options.move !== undefined || !(await refreshDumps(ctx, subject, options, (hook) => void hooks.push(hook))),
-        )
-      : await withHooks(
-          ctx,
-          { ...subject, runningRevision: 'this' },
-          'backup',
-          {
-            ...options,
-            attempt: run.startedAtMs,
-            ended: (hook) => void hooks.push(hook),
-            ...(options.move === undefined ? {} : { completed: SKIP_POST_BACKUP }),
-          },
-          work,
-        );
-    // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
-    if (purpose === 'backup') {
-      const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - run.startedAtMs };
-      state.stack.lastBackups.put(stack, last);
-    }
-    state.archive.backupDurationMs.put(result.archive, clock.nowMs() - run.startedAtMs);
-    for (const { code, message, data } of restartFaults) {
-      const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
-      // The enclosing deploy or restore replaces these containers, and may be what repairs them.
-      if (options.isNested) options.note?.(`warning: ${summary}`);
-      else throw new Fault(code, summary, { data: { ...data, archive: result.archive } });
-    }
-    finishRun('succeeded', formatBackupRunMessage(result.archive));
-    return result;
-  } catch (error) {
-    const fault = asFault(error, 'ARCHIVE_FAILED');
-    finishRun(signal.aborted ? 'cancelled' : 'failed', fault.message);
-    throw fault;
+async function runBackup(
+  ctx: OperationContext,
+  applied: Applied,
+  options: BackupOptions,
+  run: RunRecorder,
+): Promise<BackupResult> {
+  const { state, clock } = ctx.deps;
+  const { signal, purpose = 'backup', trigger = 'cli' } = options;
+  const { stack, revision, desired } = applied;
+  const { startedAtMs } = run.start({ operation: 'backup', trigger, revision, digest: desired.digest, hooks: [] });
+  if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
+  await unquiesceStack(ctx, stack, signal, options.move);
+  const subject = await loadDeployedSubject(ctx, applied, signal);
+  // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
+  if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
+  const restartFaults: Fault[] = [];
+  const work = (isCold = options.move !== undefined) =>
+    writeArchive(ctx, subject, isCold, options, (fault) => void restartFaults.push(fault));
+  const result = options.isNested
+    ? await work(options.move !== undefined || !(await refreshDumps(ctx, subject, options, run.addHook)))
+    : await withHooks(
+        ctx,
+        { ...subject, runningRevision: 'this' },
+        'backup',
+        {
+          ...options,
+          attempt: startedAtMs,
+          ended: run.addHook,
+          ...(options.move === undefined ? {} : { completed: SKIP_POST_BACKUP }),
+        },
+        work,
+      );
+  // A safety archive is kept only for its restore, so it does not count as a scheduled backup.
+  if (purpose === 'backup') {
+    const last: LastBackup = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
+    state.stack.lastBackups.put(stack, last);
   }
+  state.archive.backupDurationMs.put(result.archive, clock.nowMs() - startedAtMs);
+  for (const { code, message, data } of restartFaults) {
+    const summary = `archive ${result.archive} is complete, but after the backup ${message}`;
+    // The enclosing deploy or restore replaces these containers, and may be what repairs them.
+    if (options.isNested) options.note?.(`warning: ${summary}`);
+    else throw new Fault(code, summary, { data: { ...data, archive: result.archive } });
+  }
+  run.finish('succeeded', formatBackupRunMessage(result.archive));
+  return result;
 }
 
 /**

@@ -14,13 +14,13 @@ import { DeclinedError, execWithConfirm } from '../../engine/pipeline.ts';
 import { Plan } from '../../engine/plan.ts';
 import { isInInventory, markInstalling } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { RunRecorder } from '../guards/run-recorder.ts';
+import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
 import { determineDeployOperation } from '../hooks/due-phases.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
-import { assertNotReplaced } from '../lifecycle/replaced-copies.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { findHandovers } from '../reconcile/handover.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { planDeploy } from './deploy-plan.ts';
 import { createSupersededFault, type DeployRun } from './deploy-run.ts';
 import { revertProjectFiles } from './revert-files.ts';
@@ -66,11 +66,15 @@ export interface DeployOutcome {
 
 /** Throws DeclinedError or LOCK_HELD. Failures and cancellations of single stacks are returned in the outcome. */
 export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
-  const names = options.dryRun ? [] : options.stacks.map((evaluated) => evaluated.name);
   // Only a restore deploys under a lease that it already holds.
-  const outermost = options.operation !== 'restore';
-  if (outermost) for (const name of names) assertNotReplaced(options.ctx.deps, name);
-  return withLeases(options.ctx.deps, names, { signal: options.signal, outermost }, (signal) =>
+  const isNested = options.operation === 'restore';
+  const entries = (options.dryRun ? [] : options.stacks).map(
+    (evaluated): GateEntry => ({
+      operation: isNested ? 'deploy-step' : getDeployKind(evaluated),
+      stack: evaluated.name,
+    }),
+  );
+  return withGate(options.ctx.deps, entries, { signal: options.signal, outermost: !isNested }, (signal) =>
     runDeploy({ ...options, signal }),
   );
 }
@@ -78,7 +82,7 @@ export async function deploy(options: DeployOptions): Promise<DeployOutcome> {
 async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const { ctx, stacks } = options;
   const { deps } = ctx;
-  const { store, state, clock } = deps;
+  const { store, clock } = deps;
   const plan = planDeploy(stacks, options.layers, deps.settings.concurrency);
   const removed: RunRecord[] = [];
   const removing = new Map<string, Promise<void>>();
@@ -110,23 +114,15 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         await removal;
       }
     },
-    recordHook(stack, hook) {
-      const record = store.runs({ stack, limit: 1 })[0] ?? runs.get(stack);
-      if (!record) return;
-      const after = { ...record, hooks: [...(record.hooks ?? []), hook] };
-      runs.set(stack, after);
-      store.putRun(after);
-    },
+    recordHook: (stack, hook) => runs.get(stack)?.addHook(hook),
   };
   const failures = new Map<string, Fault>();
-  const runs = new Map<string, RunRecord>();
+  const runs = new Map<string, RunRecorder>();
   const finish = (stack: string, outcome: RunRecord['outcome'], message: string): void => {
-    const before = runs.get(stack);
-    if (before?.endedAtMs !== 0) return;
-    const digest = run.stacks.get(stack)?.resolved.desired.digest ?? before.digest;
-    const after = { ...before, digest, endedAtMs: clock.nowMs(), outcome, message };
-    runs.set(stack, after);
-    state.runResults.save(after);
+    const recorder = runs.get(stack);
+    if (!recorder?.isOpen) return;
+    recorder.update({ digest: run.stacks.get(stack)?.resolved.desired.digest ?? recorder.record.digest });
+    recorder.finish(outcome, message);
   };
   const ended = new Set<string>();
   let wasCancelled = false;
@@ -194,7 +190,13 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const notBegun = options.dryRun ? [] : stacks.map((evaluated) => evaluated.name).filter((name) => !ended.has(name));
   if (wasCancelled)
     for (const name of notBegun) failures.set(name, new Fault('CANCELLED', 'cancelled before the deploy started'));
-  return { digest: plan.digest, runs: [...runs.values()], failures, notStarted: notBegun, removed };
+  return {
+    digest: plan.digest,
+    runs: [...runs.values()].map(({ record }) => record),
+    failures,
+    notStarted: notBegun,
+    removed,
+  };
 }
 
 function withFailure(attempt: Attempt, code: Fault['code'], message: string): Attempt {
@@ -259,7 +261,7 @@ function recordStart(
   run: DeployRun,
   evaluated: EvaluatedStack,
   options: Pick<DeployOptions, 'trigger' | 'operation'>,
-): RunRecord {
+): RunRecorder {
   const { store, state, clock } = run.deps;
   const digest = evaluated.resolved.desired.digest;
   const before = store.attempt(evaluated.name);
@@ -292,21 +294,14 @@ function recordStart(
     ...(isRetry && before.sentUpdates && !getHaltFault(before) ? { sentUpdates: before.sentUpdates } : {}),
     lastFault: null,
   });
-  const record: RunRecord = {
+  const recorder = new RunRecorder(run.deps, evaluated.name);
+  recorder.start({
     id: `${run.id.slice(0, 12)}-${evaluated.name}`,
-    stack: evaluated.name,
-    operation:
-      options.operation ??
-      (operation === 'rollback' ? 'rollback' : evaluated.diff.situation === 'drift' ? 'heal' : 'deploy'),
+    operation: options.operation ?? (operation === 'rollback' ? 'rollback' : getDeployKind(evaluated)),
     trigger: options.trigger,
     revision: evaluated.snapshot.revision.commit,
     digest,
-    startedAtMs: clock.nowMs(),
-    endedAtMs: 0,
-    outcome: 'running',
-    message: '',
     changes: evaluated.diff.changes.map((change) => run.deps.redact(formatChange(change))),
-  };
-  store.putRun(record);
-  return record;
+  });
+  return recorder;
 }

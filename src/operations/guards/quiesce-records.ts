@@ -8,13 +8,13 @@ export const listQuiescedStacks = ({ deps: { state } }: OperationContext): reado
   [...state.stack.quiesced.entries().keys()].filter((stack) => state.stack.moveMarkers.get(stack) === null);
 
 /** Also reads the older format, which stored only the move's ID. */
-export function getMoveMarker({ deps: { state } }: OperationContext, stack: string): MoveMarker | null {
+export function getMoveMarker({ deps: { state } }: Pick<OperationContext, 'deps'>, stack: string): MoveMarker | null {
   const stored = state.stack.moveMarkers.get(stack);
   return typeof stored === 'string' ? { move: stored, starts: {} } : stored;
 }
 
 /** Returns the ID of the move that stopped the stack, or null. */
-export const getActiveMove = (ctx: OperationContext, stack: string): string | null =>
+export const getActiveMove = (ctx: Pick<OperationContext, 'deps'>, stack: string): string | null =>
   getMoveMarker(ctx, stack)?.move ?? null;
 
 /** Releases the stack from an abandoned move, so that normal recovery restarts its containers. */

@@ -1,10 +1,6 @@
-// Keeps other stacks from starting containers on data that a restore is switching.
+// Stores the lock that keeps other stacks from starting containers on data that a restore is switching.
 
 import { Fault } from '../../core/fault.ts';
-import { isWithin } from '../../core/paths.ts';
-import { listServiceMounts } from '../../core/state/bind-mounts.ts';
-import type { Desired } from '../../core/state/desired.ts';
-import { getNodeName } from '../../core/state/stack-id.ts';
 import { isLeaseLost, listCurrentLeases } from '../../state/lease-scope.ts';
 import type { SwitchLock } from '../../state/records/data-switch.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -30,22 +26,4 @@ export async function putSwitchLock(deps: Dependencies, lock: SwitchLock, signal
       if (!isBusy || clock.nowMs() >= untilMs) throw error;
       await clock.sleep(LEASE_POLL_MS, signal);
     }
-}
-
-/** Throws LOCK_HELD if the stack mounts partial data. This also covers a stack that only now begins to mount it. */
-export function assertDataNotSwitching({ state }: Pick<Dependencies, 'state'>, { stack, services }: Desired): void {
-  for (const { restore, locations, stack: restored } of state.request.switchLocks.list()) {
-    if (getNodeName(restored) !== getNodeName(stack)) continue;
-    const location = locations.find((name) =>
-      services.some(
-        (service) =>
-          service.volumes.includes(name) ||
-          listServiceMounts(service).some(({ source }) => source !== null && isWithin(source, name)),
-      ),
-    );
-    if (location !== undefined)
-      throw new Fault('LOCK_HELD', `stack ${stack} mounts ${location}, which restore ${restore} is replacing`, {
-        data: { stack, restore },
-      });
-  }
 }

@@ -1,16 +1,14 @@
 // Runs one hook phase on the operator's request, without affecting the stored progress of any deploy.
 
-import { asFault, Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import type { HookPhase } from '../../core/hook/phase.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { stackNotDeployedFault, unknownStackFault } from '../../core/spec/unknown-stack.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
+import type { HookRecord } from '../../core/status/event.ts';
 import { isInInventory } from '../../state/inventory.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
-import { withLeases } from '../guards/with-leases.ts';
-import { assertNotReplaced } from '../lifecycle/replaced-copies.ts';
+import { withStackRun } from '../guards/with-stack-run.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { computeHooksDigest } from './hooks-digest.ts';
@@ -31,7 +29,7 @@ export async function runHookManually(
   options: PhaseOptions,
 ): Promise<HookRecord | null> {
   const { deps } = ctx;
-  const { store, clock } = deps;
+  const { store } = deps;
   const applied = store.applied(name);
   const declared = snapshot.fleet.stacks.get(name);
   if (!applied && !declared) {
@@ -39,45 +37,28 @@ export async function runHookManually(
     throw broken ? new InvalidStack(broken) : unknownStackFault(name, snapshot.fleet, snapshot.revision);
   }
   if (!isInInventory(deps, name)) throw stackNotDeployedFault(name);
-  const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === name);
-  if (restoring) throw new Fault('LOCK_HELD', `cannot run hooks of ${name}: restore ${restoring.id} is not finished`);
-  assertNotReplaced(deps, name);
-  return withLeases(deps, [name], { signal: options.signal }, async (signal) => {
+  const gate = { signal: options.signal, fallback: 'HOOK_FAILED' } as const;
+  return withStackRun(deps, { operation: 'hooks', stack: name }, gate, async (signal, run) => {
     await resumeInterruptedHooks(ctx, [name], { ...options, signal });
     const subject = applied
       ? await loadSubject(ctx, applied, snapshot, signal)
       : await resolveDeclaredSubject(ctx, declared!, snapshot, signal, true);
-    const run: RunRecord = {
-      id: clock.id(),
-      stack: name,
+    const { startedAtMs } = run.start({
       operation: phase === 'test' ? 'test' : 'hook',
       trigger: 'cli',
       revision: subject.snapshot.revision.commit,
       digest: subject.resolved.desired.digest,
-      startedAtMs: clock.nowMs(),
-      endedAtMs: 0,
-      outcome: 'running',
-      message: '',
-      changes: [],
-    };
-    store.putRun(run);
-    const finishRun = (outcome: RunRecord['outcome'], message: string, hooks: readonly HookRecord[]): void =>
-      store.putRun({ ...run, endedAtMs: clock.nowMs(), outcome, message: deps.redact(message), hooks });
-    let result: Awaited<ReturnType<typeof runPhase>>;
-    try {
-      const identity = { operation: 'by-hand', phase, attempt: run.startedAtMs };
-      result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, { ...options, signal });
-    } catch (error) {
-      finishRun('failed', asFault(error, 'HOOK_FAILED').message, []);
-      throw error;
-    }
+      hooks: [],
+    });
+    const identity = { operation: 'by-hand', phase, attempt: startedAtMs };
+    const result = await runPhase(ctx, { ...subject, runningRevision: 'this' }, identity, { ...options, signal });
     if (!result) {
-      finishRun('succeeded', 'the phase has no actions', []);
+      run.finish('succeeded', 'the phase has no actions');
       return null;
     }
     const record = toHookRecord(result.state);
-    const outcome = result.fault ? (result.fault.code === 'CANCELLED' ? 'cancelled' : 'failed') : 'succeeded';
-    finishRun(outcome, result.fault?.message ?? '', [record]);
+    // The history must hold the phase's result before its journal is deleted.
+    run.addHook(record);
     clearHookRun(ctx, result);
     if (result.fault) throw result.fault;
     return record;

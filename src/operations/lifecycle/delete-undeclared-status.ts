@@ -4,7 +4,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isLocked } from '../../state/leases.ts';
 import { isDeclared } from '../../state/undeclared-stacks.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isRestoredHold, outlastsDeclaration } from '../reconcile/request-holds.ts';
 
@@ -26,7 +26,7 @@ export function deleteUndeclaredStatus(
     if (isInInventory(deps, stack) || !/^[a-z0-9]/.test(stack) || store.attempt(stack) !== null) continue;
     if (!store.holds(stack).every(isRequestHold) || isQueued(stack) || isLocked(deps, stack)) continue;
     // The target of a restore may not be declared yet.
-    if (listUnfinishedRestores(deps).some(({ plan }) => plan.target === stack)) continue;
+    if (findUnfinishedRestore(deps, stack)) continue;
     if (!store.holds(stack).some(outlastsDeclaration)) state.clearStack(stack, 'reset');
     else if (store.conditions(stack).length > 0) store.putConditions(stack, []);
   }

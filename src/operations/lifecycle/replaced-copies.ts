@@ -15,10 +15,6 @@ import { probeNode } from '../runtime/node-outage.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
 
-/** Returns the ID of the stack that has taken this one's place, or null. */
-export const findReplacement = ({ store }: HoldStore, stack: string): string | null =>
-  store.holds(stack).find(({ replacedBy }) => replacedBy !== undefined)?.replacedBy ?? null;
-
 /** Maps each old copy to the stack that has taken its place. */
 export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, string> =>
   new Map(
@@ -26,19 +22,6 @@ export const listReplacements = ({ store }: HoldStore): ReadonlyMap<string, stri
       holds.flatMap(({ replacedBy }) => (replacedBy === undefined ? [] : [[stack, replacedBy] as const])),
     ),
   );
-
-/** Every operation that can start a stack's containers must call this first. */
-export function assertNotReplaced(deps: HoldStore, stack: string): void {
-  const replacement = findReplacement(deps, stack);
-  if (replacement !== null)
-    throw new Fault(
-      'USAGE',
-      `cannot start ${stack}: ${replacement} has taken its place, and both would accept writes`,
-      {
-        data: { stack, replacedBy: replacement, cure: `use ${replacement}; see docs/reference/restores.md to go back` },
-      },
-    );
-}
 
 /** Unlike the hold of a rename, this one outlasts changes in git: the old node still has outdated data. */
 export function markReplaced(deps: Dependencies, stack: string, replacedBy: string, reason: string): void {

@@ -3,7 +3,7 @@
 
 import type { OperationContext } from '../context.ts';
 import { listQuiescedStacks } from '../guards/quiesce-records.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import { type ResumedHookRun, resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { listStacksWithUnfinishedHooks } from '../hooks/unfinished-work.ts';
 import { unquiesceStack } from './quiesce.ts';
@@ -24,7 +24,8 @@ export async function resumeInterruptedWork(
   stack: string,
   { onResumed, ...options }: Options & { readonly onResumed: (phase: ResumedHookRun) => void },
 ): Promise<void> {
-  await withLeases(ctx.deps, [stack], { signal: options.signal, outermost: true }, async (signal) => {
+  const entry = { operation: 'crash-recovery', stack } as const;
+  await withGate(ctx.deps, [entry], { signal: options.signal, outermost: true }, async (signal) => {
     for (const phase of await resumeInterruptedHooks(ctx, [stack], { ...options, signal })) onResumed(phase);
     await unquiesceStack(ctx, stack, signal);
   });

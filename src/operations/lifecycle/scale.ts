@@ -2,22 +2,20 @@
 // Scaling deploys nothing, so it refuses a service that differs from git in any other way.
 
 import type { Cause } from '../../core/diff/change.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { Desired, DesiredService } from '../../core/state/desired.ts';
-import type { HookRecord, RunRecord } from '../../core/status/event.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withStackRun } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { withHooks } from '../hooks/run-phase.ts';
 import { isOneShot } from '../hooks/validate-references.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { ScaledService } from '../runtime/stack-runtime.ts';
-import { assertNotReplaced } from './replaced-copies.ts';
 
 const REPLICA_CAUSES = new Set<Cause>(['scaled-up', 'scaled-down', 'container-missing']);
 
@@ -42,72 +40,23 @@ export async function scaleStack(
     );
   for (const [service, count] of replicas) assertScalable(evaluated, service, count);
 
-  assertNotReplaced(deps, evaluated.name);
-  return withLeases(deps, [evaluated.name], { signal, outermost: true }, (signal) =>
-    runScale(ctx, evaluated, replicas, signal),
-  );
-}
-
-async function runScale(
-  ctx: OperationContext,
-  evaluated: EvaluatedStack,
-  replicas: ReadonlyMap<string, number>,
-  signal: AbortSignal,
-): Promise<readonly ScaledService[]> {
-  const { deps } = ctx;
-  const { desired } = evaluated.resolved;
-  const { store, clock } = deps;
-  const revision = evaluated.snapshot.revision.commit;
-  const scaled: ScaledService[] = [];
-  const hooks: HookRecord[] = [];
-  // Once this is set, an error in storing the result must not mark the run as failed.
-  let isDone = false;
-  const record: RunRecord = {
-    id: clock.id(),
-    stack: evaluated.name,
-    operation: 'scale',
-    trigger: 'cli',
-    revision,
-    digest: desired.digest,
-    startedAtMs: clock.nowMs(),
-    endedAtMs: 0,
-    outcome: 'running',
-    message: '',
-    changes: [],
-  };
-  const saveRun = (end: Partial<RunRecord> = {}): void =>
-    store.putRun({ ...record, hooks, changes: scaled.map(formatScaled), ...end });
-  try {
-    saveRun();
-    await resumeInterruptedHooks(ctx, [evaluated.name], { signal });
-    const ended = (hook: HookRecord): void => {
-      hooks.push(hook);
-      saveRun();
-    };
-    const options = { signal, attempt: record.startedAtMs, ended };
-    await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, scaleAll);
-    isDone = true;
-    saveRun({ endedAtMs: clock.nowMs(), outcome: 'succeeded' });
-    publishEvent(deps, {
-      stack: evaluated.name,
-      level: 'info',
-      reason: 'ScaledByHand',
-      message: scaled.map(formatScaled).join(', '),
-      revision,
-    });
-    return scaled;
-
-    async function scaleAll(): Promise<void> {
-      for await (const service of ctx.runtimeFor(evaluated.stack).scale(evaluated, replicas, signal))
+  const stack = evaluated.name;
+  return withStackRun(deps, { operation: 'scale', stack }, { signal, outermost: true }, async (signal, run) => {
+    const revision = evaluated.snapshot.revision.commit;
+    const scaled: ScaledService[] = [];
+    run.start({ operation: 'scale', trigger: 'cli', revision, digest: desired.digest, hooks: [] });
+    await resumeInterruptedHooks(ctx, [stack], { signal });
+    const options = { signal, attempt: run.record.startedAtMs, ended: run.addHook };
+    await withHooks(ctx, { ...evaluated, runningRevision: 'this' }, 'scale', options, async () => {
+      for await (const service of ctx.runtimeFor(evaluated.stack).scale(evaluated, replicas, signal)) {
         scaled.push(service);
-    }
-  } catch (error) {
-    if (isDone) throw error;
-    const { code, message } = asFault(error, 'ENGINE_REFUSED');
-    const outcome = code === 'CANCELLED' || signal.aborted ? 'cancelled' : 'failed';
-    saveRun({ endedAtMs: clock.nowMs(), outcome, message: deps.redact(message) });
-    throw error;
-  }
+        run.update({ changes: scaled.map(formatScaled) });
+      }
+    });
+    const { changes } = run.finish('succeeded');
+    publishEvent(deps, { stack, level: 'info', reason: 'ScaledByHand', message: changes.join(', '), revision });
+    return scaled;
+  });
 }
 
 const formatScaled = ({ service, before, after }: ScaledService): string => `${service}: ${before} → ${after}`;

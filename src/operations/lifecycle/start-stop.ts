@@ -1,17 +1,14 @@
 // Starts, stops or restarts a whole stack on the operator's command. No Windlass hooks run, and the lease keeps the
 // controller out.
 
-import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { isInInventory } from '../../state/inventory.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import type { LifecycleAction, RunStateChange } from '../runtime/control-types.ts';
 import { getStackControl } from '../runtime/stack-control.ts';
 import { unquiesceStack } from './quiesce.ts';
-import { assertNotReplaced } from './replaced-copies.ts';
 
 /**
  * Completed one-shot services are not started again, and replica counts stay as they are even if git declares others.
@@ -26,12 +23,10 @@ export async function runLifecycleAction(
 ): Promise<RunStateChange> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
-  const restoring = listUnfinishedRestores(deps).find(({ plan }) => plan.target === stack);
-  if (restoring) throw new Fault('LOCK_HELD', `the restore ${restoring.id} of ${stack} is not finished`);
-  if (action !== 'stop') assertNotReplaced(deps, stack);
-  // A Compose project of this name may exist without being managed by Windlass.
-  if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
-  return withLeases(deps, [stack], { signal, outermost: true }, async (signal) => {
+  const operation = action === 'stop' ? 'stop' : 'start';
+  return withGate(deps, [{ operation, stack }], { signal, outermost: true }, async (signal) => {
+    // A Compose project of this name may exist without being managed by Windlass.
+    if (!isInInventory(deps, stack)) throw stackNotDeployedFault(stack);
     await resumeInterruptedHooks(ctx, [stack], { signal });
     await unquiesceStack(ctx, stack, signal);
     return getStackControl(ctx, stack).changeRunState(ctx, {

@@ -12,7 +12,7 @@ import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import { type ComposeHookInput, loadComposeHookInput, selectService } from '../runtime/compose/compose-hook-input.ts';
 import { isOneShot, RestartWatch } from './restart-watch.ts';
 
@@ -270,7 +270,7 @@ async function rejoinOtherStacks(
     );
     if (cutOff.length === 0) continue;
     const fault = await catchRefusal(
-      withLeases(deps, [other], { signal, outermost: true }, async (signal) => {
+      withGate(deps, [{ operation: 'heal', stack: other, desired }], { signal, outermost: true }, async (signal) => {
         const planned = await planQuiesce(ctx, other, new Map(cutOff.map(({ service }) => [service, 'stop'])));
         const previous = deps.state.stack.quiesced.get(other);
         if (previous) return;

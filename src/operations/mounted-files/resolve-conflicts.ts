@@ -1,12 +1,13 @@
 // Records the operator's choice between a service's version of a file and git's. The next deploy carries it out, so
 // a file of a new revision never reaches a service ahead of that revision's checks and hooks.
+
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import { getTreeDir, MAX_PROJECT_FILE_BYTES } from '../stack-paths.ts';
@@ -39,7 +40,7 @@ export async function resolveConflicts(
   // A running controller may be healing the stack right now.
   for (let waitedMs = 0; waitedMs < LEASE_WAIT_MS && isLocked(deps, name); waitedMs += LEASE_POLL_MS)
     await clock.sleep(LEASE_POLL_MS, signal);
-  return withLeases(deps, [name], { signal, outermost: true }, async () => {
+  return withGate(deps, [{ operation: 'resolve-files', stack: name }], { signal, outermost: true }, async () => {
     const resolutions: Resolution[] = [];
     for (const selected of await selectFiles(deps, subject, paths)) {
       const { directory, path } = selected;

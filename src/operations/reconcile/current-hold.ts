@@ -1,31 +1,35 @@
 // Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
+
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isUnexpired, selectActiveHold } from '../guards/active-holds.ts';
+import { BLOCKING_STATES, type Blocker } from '../guards/blocking-states.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { createUnrestoredHold, isRestoredHold } from './request-holds.ts';
-import { isCreatedByRequest } from './request-stacks.ts';
 
-/** A caller that checks many stacks can load `unfinished` once and pass it in. */
+/** A blocked stack is shown as held. */
+export const toHold = ({ clock }: Dependencies, { reason, sinceMs = clock.nowMs() }: Blocker): Hold => ({
+  kind: 'held',
+  reason,
+  sinceMs,
+  untilMs: 0,
+  service: '',
+});
+
+/**
+ * An unfinished restore comes first, because it also explains what an observation shows. A caller that checks many
+ * stacks can load `restoring` once and pass it in.
+ */
 export function findCurrentHold(
   deps: Dependencies,
   stack: LoadedStack,
-  unfinished: readonly RestoreRecord[] = listUnfinishedRestores(deps),
+  restoring?: readonly RestoreRecord[],
 ): Hold | null {
-  const { store, clock } = deps;
-  const restoring = unfinished.find(({ plan }) => plan.target === stack.name);
-  if (restoring)
-    return {
-      kind: 'held',
-      reason: `the restore ${restoring.id} is not finished`,
-      sinceMs: restoring.startedAtMs,
-      untilMs: 0,
-      service: '',
-    };
-  return selectActiveHold(stack, store.holds(stack.name), clock.nowMs());
+  const restore = BLOCKING_STATES.restore(deps, { stack: stack.name, restoring });
+  return restore ? toHold(deps, restore) : selectActiveHold(stack, deps.store.holds(stack.name), deps.clock.nowMs());
 }
 
 /**

@@ -24,7 +24,6 @@ import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
 import { pinResolved } from '../images/pin-model.ts';
 import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.ts';
-import { findConflictFault } from '../mounted-files/conflicts.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../resolve/evaluated-stack.ts';
@@ -36,9 +35,9 @@ import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getTreeDir, withoutOmittedFiles } from '../stack-paths.ts';
+import { findDataFault } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
-import { checkNodeChange } from './node-change.ts';
 import { type FleetAccess, findNodeHandovers } from './node-handover.ts';
 import {
   filterOutgoing,
@@ -46,9 +45,8 @@ import {
   NO_OUTGOING_STACKS,
   type OutgoingStacks,
 } from './port-and-name-conflicts.ts';
-import { checkRenamedData, checkSecondCopy, listKeptStacks } from './renamed-stacks.ts';
-import { assertSameRuntime, checkRuntimeData } from './runtime-change.ts';
-import { checkStrandedData } from './stranded-data.ts';
+import { checkRenamedData, listKeptStacks } from './renamed-stacks.ts';
+import { assertSameRuntime } from './runtime-change.ts';
 
 /** Divides the stacks into groups that are evaluated one after another. It can let other work run between them. */
 export type Slicer = (names: readonly string[]) => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
@@ -109,18 +107,9 @@ export class StackEvaluator {
       leaving,
     );
     const dataFaults = new Map<string, Fault>();
-    for (const evaluation of evaluations) {
-      const fault =
-        evaluation.kind === 'evaluated'
-          ? ((fleetOutgoing.startsEmpty?.includes(evaluation.name)
-              ? null
-              : ((await checkNodeChange(this.#deps, (node) => this.#fleet.forNode(node).deps, evaluation)) ??
-                (await checkRuntimeData(this.#deps, evaluation)))) ??
-            renames.get(evaluation.name) ??
-            (conflicts.has(evaluation.name) ? null : checkSecondCopy(this.#deps, evaluation, leaving)) ??
-            (await checkStrandedData(this.#deps, evaluation)) ??
-            (await this.#findFileConflict(evaluation)))
-          : null;
+    const facts = { leaving, renames, conflicts, startsEmpty: fleetOutgoing.startsEmpty ?? [] };
+    for (const evaluation of evaluations.filter((candidate) => candidate.kind === 'evaluated')) {
+      const fault = await findDataFault(this.#deps, this.#fleet, evaluation, facts);
       if (fault) dataFaults.set(evaluation.name, fault);
     }
     const blocked = new Set(
@@ -201,13 +190,6 @@ export class StackEvaluator {
   /** The last desired state of each stack of this node that was evaluated at its declaration in `fleet`. */
   listKnownProjects(fleet: LoadedFleet): readonly Desired[] {
     return listStacksOnNode(fleet, this.#node.name).flatMap((stack) => this.#projects.get(stack) ?? []);
-  }
-
-  /** Only a deploy writes files, so a stack that is in sync is not inspected. */
-  async #findFileConflict(stack: EvaluatedStack): Promise<Fault | null> {
-    const { diff, attempt, applied, resolved } = stack;
-    const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
-    return isInSync ? null : findConflictFault(this.#deps, stack);
   }
 
   async evaluateStack(

@@ -6,12 +6,12 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { isCreatedByRequest, isTemporaryStack } from '../../state/synthetic-commits.ts';
 import { isDeclared, listUndeclaredInventory } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { listNodeData, type NodeLocator } from './node-data.ts';
 import { isMovedHold } from './request-holds.ts';
-import { isCreatedByRequest, isTemporaryStack } from './request-stacks.ts';
 
 export const isSameProjectElsewhere = (a: string, b: string): boolean =>
   getProjectName(a) === getProjectName(b) && a !== b;

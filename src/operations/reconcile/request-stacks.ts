@@ -4,7 +4,7 @@ import type { LoadedFleet } from '../../core/spec/loaded.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import type { State } from '../../state/state.ts';
-import { deleteSyntheticCommits, releaseRestorePins } from '../../state/synthetic-commits.ts';
+import { deleteSyntheticCommits, isCreatedByRequest, releaseRestorePins } from '../../state/synthetic-commits.ts';
 import { listUndeclaredApplied } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -28,13 +28,3 @@ export const listRequestStacks = (
   fleet: LoadedFleet,
 ): readonly Applied[] =>
   listUndeclaredApplied(deps.store, fleet).filter((applied) => isCreatedByRequest(deps.state, applied));
-
-/** Whether a request created the stack, even if git has declared it since. */
-export const isCreatedByRequest = (state: State, applied: Applied): boolean =>
-  !applied.prune && state.archive.syntheticCommits.get(applied.revision) !== null && !isTemporaryStack(state, applied);
-
-/** Whether this is the temporary stack of a drill or of a restore's first boot. */
-export function isTemporaryStack(state: State, { revision }: Applied): boolean {
-  const commit = state.archive.syntheticCommits.get(revision);
-  return commit !== null && (commit.isolated === true || commit.enclosed !== undefined);
-}

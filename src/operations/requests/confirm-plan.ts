@@ -1,5 +1,9 @@
 // Checks that nothing which a request's plan relies on has changed during the planning, which can take long.
+import { Fault } from '../../core/fault.ts';
+import { isLeaseLost } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { withLeases } from '../guards/with-leases.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
 
 export interface Authorisation {
@@ -31,4 +35,19 @@ export async function authoriseAtTip(
   const evaluated = trust.requests.find(({ id }) => id === before.evaluated.id);
   if (evaluated?.evaluation.state !== 'ready') return null;
   return evaluated.evaluation.subject === before.evaluated.evaluation.subject ? { trust, evaluated } : null;
+}
+
+/** Runs `claim` while no other process can be deploying the stacks. A string says why the request must wait. */
+export async function withIdleStacks<T>(
+  deps: Dependencies,
+  stacks: readonly string[],
+  signal: AbortSignal,
+  claim: () => T | string,
+): Promise<T | string> {
+  try {
+    return await withLeases(deps, [...new Set(stacks)], { signal }, async () => claim());
+  } catch (error) {
+    if (error instanceof Fault && error.code === 'LOCK_HELD' && !isLeaseLost(error)) return error.message;
+    throw error;
+  }
 }

@@ -2,11 +2,10 @@
 
 import { ENGINE_UNAVAILABLE_CODES, isEngineUnavailable } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import { type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
+import { isClaimed, type RequestSnapshot, WAITING_REASON } from '../../core/request/lifecycle.ts';
 import { formatRequestTrigger } from '../../core/request/run-trigger.ts';
 import { advanceRequest } from '../../core/request/transitions.ts';
 import { listAffectedStacks, listRequestTargets } from '../../core/spec/kinds/request.ts';
-import type { RunRecord } from '../../core/status/event.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import type { Receipt } from '../../ports/ledger.ts';
 import { publishEvent } from '../../state/event-bus.ts';
@@ -20,10 +19,11 @@ import {
 } from '../../state/request-subjects.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
+import { RunRecorder } from '../guards/run-recorder.ts';
 import { withLeases } from '../guards/with-leases.ts';
 import { isRestoreRunning } from '../restore/restore.ts';
 import { type EvaluatedRequest, loadTrustSnapshot, type TrustSnapshot } from '../trust/trust-snapshot.ts';
-import { authoriseAtTip, fingerprintDeployed } from './confirm-plan.ts';
+import { authoriseAtTip, fingerprintDeployed, withIdleStacks } from './confirm-plan.ts';
 import { holdUnrestoredStacks } from './pending-restores.ts';
 import { storeDiscards } from './request-discards.ts';
 import type { RequestHost } from './request-host.ts';
@@ -111,26 +111,20 @@ export async function claimAndExecute(
       if (subject === null || effective === null)
         throw new Error(`request ${evaluated.id} is ready but has no file digest or policy`);
       await storeDiscards(ctx, evaluated.id, request, signal);
-      // Nothing is awaited between this check and the claim, which keeps further deploys out.
-      if (listChangedStacks(work).some(isBusy) || fingerprintDeployed(ctx, stacks) !== deployed) {
-        recordWaiting(ctx, trust, snapshot, report, 'the stack is being deployed');
+      const claimResult = await withIdleStacks(deps, listChangedStacks(work), signal, () => {
+        // Nothing is awaited between this check and the claim, which keeps further deploys out.
+        if (listChangedStacks(work).some(isBusy) || fingerprintDeployed(ctx, stacks) !== deployed)
+          return 'the stack is being deployed';
+        // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
+        state.request.intents.put(evaluated.id, work);
+        const claim = { id: evaluated.id, subject, nonces, tip: trust.tip, policy: effective.sha256, plan: digest };
+        const receipt = buildReceipt(trust, evaluated, digest, nowMs);
+        return trust.ledger.claim({ ...claim, claimedAtMs: nowMs }, claimed, receipt);
+      });
+      if (typeof claimResult === 'string') {
+        recordWaiting(ctx, trust, snapshot, report, claimResult);
         return null;
       }
-      // Store the plan before the claim, so that every claimed request can be resumed. Without a claim it is never run.
-      state.request.intents.put(evaluated.id, work);
-      const claimResult = trust.ledger.claim(
-        {
-          id: evaluated.id,
-          subject,
-          nonces,
-          tip: trust.tip,
-          policy: effective.sha256,
-          plan: digest,
-          claimedAtMs: nowMs,
-        },
-        claimed,
-        buildReceipt(trust, evaluated, digest, nowMs),
-      );
       if (claimResult.kind === 'refused') return null;
       return await executeClaimed(ctx, trust, evaluated.id, work, claimed, { signal, log, host });
     });
@@ -168,7 +162,7 @@ async function executeClaimed(
   { signal, log, host }: Omit<ExecuteOptions, 'isBusy'>,
 ): Promise<RequestSnapshot> {
   const { deps } = ctx;
-  const { store, clock, redact } = deps;
+  const { clock, redact } = deps;
   const stack = getOperationStack(work);
   let current = snapshot;
   if (current.state === 'claimed') {
@@ -188,27 +182,21 @@ async function executeClaimed(
     current = recordTransition(trust, current, ['EXECUTE'], { atMs: clock.nowMs(), reason: 'executing' });
     log(`request ${id} executing: ${work.operation} of ${stack}`);
   }
-  const record: RunRecord = {
-    id: clock.id(),
-    stack,
+  const run = new RunRecorder(deps, stack);
+  run.start({
     operation: work.operation,
     trigger: formatRequestTrigger(id),
     revision: trust.tip,
     digest: trust.ledger.findClaim(id)?.plan ?? '',
-    startedAtMs: clock.nowMs(),
-    endedAtMs: 0,
-    outcome: 'running',
-    message: '',
     changes: describeOperationChanges(work),
-  };
-  store.putRun(record);
+  });
   let detail: string;
   try {
     detail = redact(await host.runUnlocked(() => executeRequestOperation(ctx, id, work, { signal })));
   } catch (error) {
     const fault = asFault(error, 'ENGINE_REFUSED');
     const message = redact(fault.message);
-    runUnfenced(() => store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'failed', message }));
+    runUnfenced(() => run.finish('failed', message));
     // After a cancellation, an unreachable engine or a lease conflict, the next poll resumes the request. So it does
     // for a purge that could not store its progress, because a purge checks which volumes still exist.
     const shouldRetry =
@@ -231,7 +219,7 @@ async function executeClaimed(
     );
   }
   // A failure to record success must not fail the request. The next poll confirms the result again.
-  store.putRun({ ...record, endedAtMs: clock.nowMs(), outcome: 'succeeded' });
+  run.finish('succeeded');
   return finishRequest(
     ctx,
     trust,
@@ -240,8 +228,6 @@ async function executeClaimed(
     log,
   );
 }
-
-const isClaimed = ({ state }: RequestSnapshot): boolean => state === 'claimed' || state === 'executing';
 
 /**
  * Finds an unfinished claimed request for the same stacks. Later requests assume that it has finished, so they wait.
@@ -273,6 +259,11 @@ export async function resumeClaimedRequests(
   const { state, clock, redact } = deps;
   const done: RequestSnapshot[] = [];
   let isStale = false;
+  // A crash can leave a plan that was never claimed, and a command that has no ledger would take it for running.
+  for (const id of state.request.intents.ids()) {
+    const snapshot = trust.ledger.snapshot(id);
+    if (snapshot && !isClaimed(snapshot)) state.request.intents.delete(id);
+  }
   for (const snapshot of trust.ledger.snapshots().filter(isClaimed)) {
     if (host.getTip() !== trust.tip) break;
     const work = state.request.intents.get(snapshot.id);

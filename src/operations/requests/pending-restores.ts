@@ -1,6 +1,8 @@
 // Keeps new stacks from being deployed empty while their approved restore is pending, or after it failed or was
 // cancelled.
+
 import { asFault } from '../../core/fault.ts';
+import { isClaimed } from '../../core/request/lifecycle.ts';
 import { listRequestTargets } from '../../core/spec/kinds/request.ts';
 import type { RequestEvaluation } from '../../core/trust/request/request-evaluation.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
@@ -20,10 +22,9 @@ export async function findPendingRestores(deps: Dependencies, tip: string): Prom
       if (evaluation.request !== null && isAuthorised(evaluation))
         for (const stack of listRequestTargets(evaluation.request)) stacks.set(stack, id);
     // Running and interrupted requests have consumed their statements, so they no longer evaluate as ready.
-    for (const { id, state } of ledger.snapshots()) {
+    for (const { id } of ledger.snapshots().filter(isClaimed)) {
       const work = deps.state.request.intents.get(id);
-      if (work !== null && (state === 'claimed' || state === 'executing'))
-        for (const stack of listRestoreTargets(work)) stacks.set(stack, id);
+      if (work !== null) for (const stack of listRestoreTargets(work)) stacks.set(stack, id);
     }
     for (const [id, names] of deps.state.request.awaitedStacks.entries()) {
       // A successful request needs no hold, and a running request places its own holds if it fails.

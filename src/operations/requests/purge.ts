@@ -14,9 +14,10 @@ import { clearGenerationVolumes } from '../../state/data-generations.ts';
 import { listInventory, listUndeclared } from '../../state/inventory.ts';
 import type { PurgePlan } from '../../state/records/request-intent.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
+import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
 import type { OperationContext } from '../context.ts';
 import { listOrphanedVolumes } from '../lifecycle/uninstall.ts';
-import { deleteRequestStack, isCreatedByRequest } from '../reconcile/request-stacks.ts';
+import { deleteRequestStack } from '../reconcile/request-stacks.ts';
 import {
   findClusterVolumes,
   hasEnded,

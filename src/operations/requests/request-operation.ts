@@ -8,7 +8,7 @@ import type { RequestOperation } from '../../state/records/request-intent.ts';
 import { listRestoreTargets } from '../../state/request-subjects.ts';
 import { backup } from '../backup/backup.ts';
 import type { OperationContext } from '../context.ts';
-import { findReplacement } from '../lifecycle/replaced-copies.ts';
+import { findReplacement } from '../guards/blocking-states.ts';
 import { runClone } from '../restore/clone/clone.ts';
 import { computeCloneDigest, findNameConflict, planClone } from '../restore/clone/plan-clone.ts';
 import { computeRestoreDigest } from '../restore/plan/plan-restore.ts';

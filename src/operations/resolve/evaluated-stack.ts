@@ -53,3 +53,7 @@ export const listChangedStacks = (evaluations: readonly StackEvaluation[]): read
     const evaluated = getEvaluatedStack(evaluation);
     return evaluated && evaluated.diff.changes.length > 0 ? [evaluated] : [];
   });
+
+/** A heal repairs the deployed version, and a deploy changes or records it. */
+export const getDeployKind = ({ diff }: EvaluatedStack): 'deploy' | 'heal' =>
+  diff.situation === 'drift' ? 'heal' : 'deploy';

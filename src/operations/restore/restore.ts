@@ -4,12 +4,12 @@ import { asFault, Fault } from '../../core/fault.ts';
 import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { putGeneration } from '../../state/data-generations.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../archive/read-archive.ts';
 import { computeSyntheticId, putSyntheticCommit } from '../archive/synthetic-commit.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { withLeases } from '../guards/with-leases.ts';
+import { assertUnblocked } from '../guards/find-blocker.ts';
+import { withGate } from '../guards/with-stack-run.ts';
 import { resumeInterruptedHooks } from '../hooks/resume-interrupted.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import { updateStackStatus } from '../reconcile/update-status.ts';
@@ -56,21 +56,26 @@ export async function restore(parent: OperationContext, plan: RestorePlan, optio
     throw new Fault('PLAN_STALE', 'the restore plan was modified: its commit ID does not match its content');
   if ((store.applied(plan.target)?.desired.digest ?? null) !== plan.live)
     throw new Fault('PLAN_STALE', `stack ${plan.target} has changed since the plan was created`);
-  const other = listUnfinishedRestores(ctx.deps).find((unfinished) => unfinished.plan.target === plan.target);
-  if (other) throw new Fault('LOCK_HELD', `cannot restore ${plan.target}: restore ${other.id} has not finished`);
+  const entry = { operation: 'restore', stack: plan.target } as const;
+  assertUnblocked(ctx.deps, entry.operation, entry);
   const id = options.id ?? clock.id();
   if (ctx.deps.state.request.restores.get(id)) throw new Fault('USAGE', `restore ID ${id} has already been used`);
   await assertPlannedNodes(ctx, plan, options.signal);
   const volumes = await listProjectVolumes(ctx, plan);
   // `outermost` also excludes deploys that are running in this process. The restore's own deploys then join this lease.
-  await withLeases(ctx.deps, listLeasedStacks(plan), { signal: options.signal, outermost: true }, (signal) => {
-    const record = {
-      ...createRestoreRecord(ctx.deps, id, plan, volumes),
-      ...(options.isHandover && { isHandover: true as const }),
-    };
-    state.request.restores.put(id, record);
-    return runRestore(new RestoreJournal(ctx, record, options.note, options.onTransfer), { ...options, signal });
-  });
+  await withGate(
+    ctx.deps,
+    [entry],
+    { signal: options.signal, leases: listLeasedStacks(plan), outermost: true },
+    (signal) => {
+      const record = {
+        ...createRestoreRecord(ctx.deps, id, plan, volumes),
+        ...(options.isHandover && { isHandover: true as const }),
+      };
+      state.request.restores.put(id, record);
+      return runRestore(new RestoreJournal(ctx, record, options.note, options.onTransfer), { ...options, signal });
+    },
+  );
 }
 
 /** Completes or rolls back an interrupted restore. It does nothing if the restore has already ended. */
@@ -84,10 +89,10 @@ export async function resumeRestore(
   if (record.endedAtMs > 0) return;
   if (isRestoreRunning(ctx.deps, id)) throw new Fault('LOCK_HELD', `restore ${id} is already running in this process`);
   // Do not overlap with the startup recovery of the stack's hooks and quiesced services.
-  await withLeases(
+  await withGate(
     ctx.deps,
-    listLeasedStacks(record.plan),
-    { signal: options.signal, outermost: true },
+    [{ operation: 'crash-recovery', stack: record.plan.target }],
+    { signal: options.signal, leases: listLeasedStacks(record.plan), outermost: true },
     async (signal) => {
       // Another process may have continued the restore until it released the lease.
       const current = ctx.deps.state.request.restores.get(id);

@@ -9,7 +9,7 @@ import { GENERATION_FOLDER, NO_GENERATION } from '../../state/data-generations.t
 import type { RetainedData } from '../../state/records/volume.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { State } from '../../state/state.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { hasEnded, isTaskContainer, listVolumeUsers, removeNodeVolume } from '../runtime/swarm/data/cluster-volumes.ts';
@@ -48,7 +48,7 @@ function mayBeInUse({ deps: { store, state, settings } }: OperationContext, reta
   // Without applied state, only the operator can tell which copy of the data matters.
   if (applied === null) return true;
   // A restore may be switching back to this location.
-  if (listUnfinishedRestores({ state }).some(({ plan }) => plan.target === retained.stack)) return true;
+  if (findUnfinishedRestore({ state }, retained.stack)) return true;
   if (isWithin(retained.name, getRetainedDir(settings.stateDir, retained.stack))) return false;
   const generation = state.stack.generations.get(retained.stack) ?? NO_GENERATION;
   if (retained.kind === 'volume') {

@@ -108,6 +108,12 @@ describe('a backup', () => {
     expect([...(outcome?.failures.values() ?? [])].map(String)).toEqual([]);
     expect(await listed(sim)).toMatchObject([{ kind: 'archive', stack: 'shop', purpose: 'backup' }]);
     expect(states(sim)).toEqual(UP);
+    const deployed = { operation: 'deploy', outcome: 'succeeded', hooks: [{ phase: 'pre_update' }] };
+    expect(outcome?.runs).toMatchObject([deployed]);
+    expect(sim.deps.store.runs({ stack: 'shop', limit: 2 })).toMatchObject([
+      { operation: 'backup', hooks: [{ phase: 'pre_backup' }] },
+      deployed,
+    ]);
   });
 
   it('records the restore request as the trigger of a safety archive', async () => {

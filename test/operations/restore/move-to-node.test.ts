@@ -3,11 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { liftHolds, resumeStack } from '../../../src/app/stacks/holds.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
-import {
-  findReplacement,
-  listReplacements,
-  stopReplacedCopies,
-} from '../../../src/operations/lifecycle/replaced-copies.ts';
+import { findReplacement } from '../../../src/operations/guards/blocking-states.ts';
+import { listReplacements, stopReplacedCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import { runLifecycleAction } from '../../../src/operations/lifecycle/start-stop.ts';
 import { giveUpMove } from '../../../src/operations/restore/clone/give-up-move.ts';
 import { faultOf, never } from '../../sim/restore-world.ts';

@@ -6,7 +6,7 @@ import type { Step } from '../../../engine/step.ts';
 import { addGenerationCopies } from '../../../state/data-generations.ts';
 import type { State } from '../../../state/state.ts';
 import type { OperationContext } from '../../context.ts';
-import { assertDataNotSwitching } from '../../guards/switch-lock.ts';
+import { assertUnblocked } from '../../guards/find-blocker.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
@@ -29,7 +29,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const evaluated = await getEvaluation(run, ctx, payload.stack);
       const { deps } = run.ctx.forStack(evaluated.stack);
       // Every later step may start a container.
-      assertDataNotSwitching(deps, evaluated.resolved.desired);
+      assertUnblocked(deps, 'deploy-step', { stack: evaluated.name, desired: evaluated.resolved.desired });
       if (!run.ctx.runtimeFor(evaluated.stack).usesProjectFolder) return { satisfied: true };
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.

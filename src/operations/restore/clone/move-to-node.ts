@@ -4,7 +4,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
-import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import { abandonMove, deleteQuiesceRecords } from '../../guards/quiesce-records.ts';
 import { withLeases } from '../../guards/with-leases.ts';
@@ -117,9 +117,7 @@ async function recordFailure(ctx: OperationContext, plan: ClonePlan, move: MoveC
   const fault = asFault(error, 'RESTORE_FAILED');
   const message = deps.redact(fault.message);
   const isFenced = move.record().fencedAtMs !== undefined;
-  const mayWrite =
-    isFenced &&
-    (deps.store.applied(target) !== null || listUnfinishedRestores(deps).some(({ plan }) => plan.target === target));
+  const mayWrite = isFenced && (deps.store.applied(target) !== null || findUnfinishedRestore(deps, target) !== null);
   const needed = (isFenced ? [target] : [stack, target]).filter((name) => ctx.nodeNames.includes(getNodeName(name)));
   const interruption = await findInterruption(ctx, needed, fault, move.signal);
   if (interruption === null && !mayWrite) return move.save({ failed: { code: fault.code, message } });

@@ -5,7 +5,7 @@ import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
 import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
-import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { planFullStop } from '../../backup/backup-sources.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -107,7 +107,7 @@ export async function isBackupStale(ctx: OperationContext, { stack, target }: Cl
   const { store } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied || store.applied(target)) return false;
-  if (listUnfinishedRestores(ctx.deps).some((record) => record.plan.target === target)) return false;
+  if (findUnfinishedRestore(ctx.deps, target)) return false;
   return hasRestartedSinceMove(ctx, stack, applied.project, new Set(applied.desired.services.map(({ name }) => name)));
 }
 

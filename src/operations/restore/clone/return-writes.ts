@@ -2,7 +2,7 @@
 import { encodeManifest } from '../../../core/archive/manifest.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
-import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
+import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
@@ -37,7 +37,7 @@ export async function returnWrites(ctx: OperationContext, plan: ClonePlan, move:
     const fault = asFault(error, 'RESTORE_FAILED');
     const interruption = await findInterruption(ctx, [stack], fault, signal);
     if (interruption) throw interruption;
-    if (listUnfinishedRestores(deps).some((restore) => restore.plan.target === stack))
+    if (findUnfinishedRestore(deps, stack))
       throw new Fault('LOCK_HELD', `the restore of ${stack} has not ended: ${fault.message}`);
     const newer = deps.state.request.restores.get(`${id}-${stack}`)?.rescue;
     const also = newer && newer !== 'due' ? `; archive ${newer.archive} adds what ${stack} wrote on that data` : '';

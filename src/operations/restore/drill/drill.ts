@@ -4,7 +4,7 @@
 import { describeUncoveredData } from '../../../core/archive/partial.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
-import type { HookRecord, RunRecord } from '../../../core/status/event.ts';
+import type { HookRecord } from '../../../core/status/event.ts';
 import { parseArchivePin } from '../../../state/codecs/archive-pin.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import { isLeaseLost, runUnderLeases, runUnfenced } from '../../../state/lease-scope.ts';
@@ -18,7 +18,9 @@ import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts'
 import { clearVerification } from '../../archive/verification-records.ts';
 import { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
+import type { RunRecorder } from '../../guards/run-recorder.ts';
 import { withLeases } from '../../guards/with-leases.ts';
+import { withStackRun } from '../../guards/with-stack-run.ts';
 import { loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { clearHookRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
@@ -55,64 +57,43 @@ export interface DrillOptions {
 export async function drill(parent: OperationContext, stack: string, options: DrillOptions): Promise<LastDrill> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
-  const { store, clock, redact } = deps;
+  const { store, redact } = deps;
   requireArchiveTools(deps);
-  return withLeases(
-    deps,
-    [toDrillLease(ctx.node.name)],
-    { signal: options.signal, exclusive: true },
-    async (signal) => {
-      await cleanUpDrills(ctx, signal);
-      const run: RunRecord = {
-        id: clock.id(),
-        stack,
-        operation: 'drill',
-        trigger: options.trigger ?? 'cli',
-        revision: store.applied(stack)?.revision ?? '',
-        digest: '',
-        startedAtMs: clock.nowMs(),
-        endedAtMs: 0,
-        outcome: 'running',
-        message: '',
-        changes: [],
-      };
-      const hooks: HookRecord[] = [];
-      const finishRun = (outcome: RunRecord['outcome'], message: string): void =>
-        store.putRun({ ...run, hooks, endedAtMs: clock.nowMs(), outcome, message });
-      store.putRun(run);
-      let archive = '';
-      try {
-        const members = await listDrillMembers(deps, stack, (id) => (archive = id));
-        const summary = await restoreAndTest(ctx, stack, run.id, { ...options, signal }, members, hooks);
-        const uncovered = members.find((member) => member.stack === stack)?.uncovered ?? [];
-        const result: Pick<LastDrill, 'outcome' | 'message'> =
-          uncovered.length === 0
-            ? { outcome: 'verified', message: summary }
-            : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
-        return recordResult(deps, run, { archive, code: '', ...result }, finishRun);
-      } catch (error) {
-        const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
-        if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
-          runUnfenced(() => finishRun('cancelled', redact(fault.message)));
-        else
-          recordResult(
-            deps,
-            run,
-            { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) },
-            finishRun,
-          );
-        throw fault;
-      } finally {
-        // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
-        // retry.
-        await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
-          options.note?.(
-            `drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`,
-          ),
-        );
-      }
-    },
-  );
+  const gate = { signal: options.signal, leases: [toDrillLease(ctx.node.name)], exclusive: true };
+  return withStackRun(deps, { operation: 'drill', stack }, gate, async (signal, run) => {
+    await cleanUpDrills(ctx, signal);
+    const revision = store.applied(stack)?.revision ?? '';
+    const { id } = run.start({
+      operation: 'drill',
+      trigger: options.trigger ?? 'cli',
+      revision,
+      digest: '',
+      hooks: [],
+    });
+    let archive = '';
+    try {
+      const members = await listDrillMembers(deps, stack, (id) => (archive = id));
+      const summary = await restoreAndTest(ctx, stack, id, { ...options, signal }, members, run.addHook);
+      const uncovered = members.find((member) => member.stack === stack)?.uncovered ?? [];
+      const result: Pick<LastDrill, 'outcome' | 'message'> =
+        uncovered.length === 0
+          ? { outcome: 'verified', message: summary }
+          : { outcome: 'partial', message: `${summary}, but the archive is not verified: ${uncovered.join('; ')}` };
+      return recordResult(deps, run, { archive, code: '', ...result });
+    } catch (error) {
+      const fault = asFault(error, signal.aborted ? 'CANCELLED' : 'RESTORE_FAILED');
+      if (signal.aborted || fault.code === 'CANCELLED' || isLeaseLost(fault))
+        runUnfenced(() => run.finish('cancelled', fault.message));
+      else recordResult(deps, run, { archive, outcome: 'failed', code: fault.code, message: redact(fault.message) });
+      throw fault;
+    } finally {
+      // Use a fresh signal, so that a cancelled drill is cleaned up too. If cleanup fails, the record stays for a
+      // retry.
+      await cleanUpDrills(ctx, new AbortController().signal).catch((error: unknown) =>
+        options.note?.(`drill cleanup failed and will be retried: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`),
+      );
+    }
+  });
 }
 
 const DRILL_EVENTS = {
@@ -123,12 +104,11 @@ const DRILL_EVENTS = {
 
 function recordResult(
   deps: Dependencies,
-  run: RunRecord,
+  run: RunRecorder,
   result: Pick<LastDrill, 'archive' | 'outcome' | 'code' | 'message'>,
-  finishRun: (outcome: RunRecord['outcome'], message: string) => void,
 ): LastDrill {
   const { state, clock } = deps;
-  const { stack, startedAtMs } = run;
+  const { stack, startedAtMs, revision } = run.record;
   const last: LastDrill = { ...result, atMs: clock.nowMs(), durationMs: clock.nowMs() - startedAtMs };
   const isVerified = result.outcome === 'verified';
   state.stack.lastDrills.put(stack, last);
@@ -144,9 +124,9 @@ function recordResult(
     stack,
     ...DRILL_EVENTS[result.outcome],
     message: `${prefix}${result.message}`,
-    revision: run.revision,
+    revision,
   });
-  finishRun(result.outcome === 'failed' ? 'failed' : 'succeeded', `${prefix}${result.message}`);
+  run.finish(result.outcome === 'failed' ? 'failed' : 'succeeded', `${prefix}${result.message}`);
   return last;
 }
 
@@ -157,7 +137,7 @@ async function restoreAndTest(
   id: string,
   { signal, note = () => {}, onTransfer }: DrillOptions,
   order: readonly DrillMember[],
-  hooks: HookRecord[],
+  onHookEnd: (hook: HookRecord) => void,
 ): Promise<string> {
   const { deps } = ctx;
   const { store, state, clock } = deps;
@@ -208,7 +188,7 @@ async function restoreAndTest(
   const phaseRun = { operation: 'drill', phase: 'test' as const, attempt: clock.nowMs() };
   const result = await runPhase(isolatedCtx, subject, phaseRun, { signal, note });
   if (!result) return 'restored and healthy; the stack has no `test` hooks';
-  hooks.push(toHookRecord(result.state));
+  onHookEnd(toHookRecord(result.state));
   clearHookRun(isolatedCtx, result);
   if (result.fault) throw result.fault;
   return 'restored, and the `test` hooks passed';

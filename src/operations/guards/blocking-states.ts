@@ -1,0 +1,129 @@
+// Detects the states in which a stack belongs to a request or restore, or has been replaced by one.
+import type { FaultCode, FaultData } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import { isClaimed } from '../../core/request/lifecycle.ts';
+import { listServiceMounts } from '../../core/state/bind-mounts.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { RequestOperation } from '../../state/records/request-intent.ts';
+import type { RestoreRecord } from '../../state/records/restore.ts';
+import { listChangedStacks } from '../../state/request-subjects.ts';
+import { isCreatedByRequest } from '../../state/synthetic-commits.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getActiveMove } from './quiesce-records.ts';
+
+export interface GuardSubject {
+  readonly stack: string;
+  /** The request that runs the operation. Its own claim and move do not block it. */
+  readonly request?: string | null | undefined;
+  /** The version whose mounts the operation opens. */
+  readonly desired?: Desired;
+  /** The unfinished restores, if the caller has loaded them for many stacks or before an observation. */
+  readonly restoring?: readonly RestoreRecord[] | undefined;
+}
+
+export interface Blocker {
+  readonly code: FaultCode;
+  /** The status of a stack that waits shows this too. */
+  readonly reason: string;
+  readonly data: FaultData;
+  readonly sinceMs?: number;
+}
+
+type Detector = (deps: Dependencies, subject: GuardSubject) => Blocker | null;
+
+const KEEP_RUNNING = 'keep the controller running, or start it: it finishes that work or rolls it back';
+
+export const BLOCKING_STATES = {
+  restore: detectRestore,
+  claim: detectClaim,
+  move: detectMove,
+  'stopped-for-move': detectStopForMove,
+  replaced: detectReplacement,
+  'replacement-pending': detectPendingReplacement,
+  switch: detectSwitch,
+} satisfies Record<string, Detector>;
+
+export type BlockingState = keyof typeof BLOCKING_STATES;
+
+function detectRestore(deps: Dependencies, { stack, restoring }: GuardSubject): Blocker | null {
+  const restore = (restoring ?? listUnfinishedRestores(deps)).find(({ plan }) => plan.target === stack);
+  if (!restore) return null;
+  const reason = `the restore ${restore.id} is not finished`;
+  return { code: 'LOCK_HELD', reason, data: { cure: KEEP_RUNNING }, sinceMs: restore.startedAtMs };
+}
+
+/** This also covers the times between a request's steps and after a crash, when it holds no lease. */
+function detectClaim(deps: Dependencies, subject: GuardSubject): Blocker | null {
+  const ids = listIntents(deps, (work) => listChangedStacks(work).includes(subject.stack));
+  return findRunningRequest(deps, ids, subject);
+}
+
+/** Only the source of a move is in this state. */
+function detectMove(deps: Dependencies, subject: GuardSubject): Blocker | null {
+  const ids = listIntents(deps, ({ operation, plan }) => operation === 'move' && plan.stack === subject.stack);
+  const stoppedBy = getActiveMove({ deps }, subject.stack);
+  return findRunningRequest(deps, stoppedBy === null ? ids : [stoppedBy, ...ids], subject);
+}
+
+const listIntents = ({ state }: Dependencies, matches: (work: RequestOperation) => boolean): readonly string[] =>
+  [...state.request.intents.entries()].flatMap(([id, work]) => (matches(work) ? [id] : []));
+
+/** Without the controller's trust settings there is no ledger, so every stored plan counts as running. */
+function findRunningRequest({ trust }: Dependencies, ids: readonly string[], subject: GuardSubject): Blocker | null {
+  const ledger = trust?.ledger;
+  const id = ids.find((id) => id !== subject.request && (!ledger || isClaimed(ledger.snapshot(id))));
+  if (id === undefined) return null;
+  const cure = ledger
+    ? KEEP_RUNNING
+    : 'start the controller with its `trust` settings, so that it finishes the request';
+  return { code: 'LOCK_HELD', reason: `request ${id} is running`, data: { cure } };
+}
+
+/** The record outlasts a move that ended without a result, whose target may be running. */
+function detectStopForMove(deps: Dependencies, { stack, request }: GuardSubject): Blocker | null {
+  const move = getActiveMove({ deps }, stack);
+  if (move === null || move === request) return null;
+  const cure = `wait for that request; if it has ended and its target does not run, run \`windlass resume ${stack}\``;
+  return { code: 'LOCK_HELD', reason: `request ${move} stopped it for a move`, data: { cure } };
+}
+
+/** Returns the ID of the stack that has taken this one's place, or null. */
+export const findReplacement = ({ store }: Pick<Dependencies, 'store'>, stack: string): string | null =>
+  store.holds(stack).find(({ replacedBy }) => replacedBy !== undefined)?.replacedBy ?? null;
+
+function detectReplacement(deps: Dependencies, { stack }: GuardSubject): Blocker | null {
+  const replacedBy = findReplacement(deps, stack);
+  if (replacedBy === null) return null;
+  const data = { replacedBy, cure: `use ${replacedBy}; see docs/reference/restores.md to go back` };
+  return { code: 'USAGE', reason: `${replacedBy} has taken its place, and both would accept writes`, data };
+}
+
+/** Only a commit that declares both copies says that the old one may run next to its replacement. */
+function detectPendingReplacement(deps: Dependencies, subject: GuardSubject): Blocker | null {
+  const replacedBy = findReplacement(deps, subject.stack);
+  if (replacedBy === null) return null;
+  const applied = deps.store.applied(replacedBy);
+  const isUndeclared = applied !== null && isCreatedByRequest(deps.state, applied);
+  return isUndeclared || detectClaim(deps, subject) ? detectReplacement(deps, subject) : null;
+}
+
+/** A restore is replacing data that the stack mounts. This also covers a stack that only now begins to mount it. */
+function detectSwitch({ state }: Dependencies, { stack, desired }: GuardSubject): Blocker | null {
+  if (!desired) return null;
+  for (const { restore, locations, stack: restored } of state.request.switchLocks.list()) {
+    if (getNodeName(restored) !== getNodeName(stack)) continue;
+    const location = locations.find((name) =>
+      desired.services.some(
+        (service) =>
+          service.volumes.includes(name) ||
+          listServiceMounts(service).some(({ source }) => source !== null && isWithin(source, name)),
+      ),
+    );
+    if (location === undefined) continue;
+    const reason = `it mounts ${location}, which restore ${restore} is replacing`;
+    return { code: 'LOCK_HELD', reason, data: { restore, cure: KEEP_RUNNING } };
+  }
+  return null;
+}

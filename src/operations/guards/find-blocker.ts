@@ -1,0 +1,49 @@
+// The table of which state of a stack blocks which operation. The controller, the CLI and the API all obey it.
+import { Fault } from '../../core/fault.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { BLOCKING_STATES, type Blocker, type BlockingState, type GuardSubject } from './blocking-states.ts';
+
+/**
+ * The first state of a row that applies is reported. Every operation that takes a lease also waits while a restore
+ * switches data that the stack shares, because `acquireLeases` refuses that lease.
+ */
+export const BLOCKED_BY = {
+  // A new version would invalidate the stored plan of a claimed request, whose approvals are already spent.
+  deploy: ['restore', 'replaced', 'move', 'stopped-for-move', 'claim'],
+  prune: ['restore', 'move', 'claim'],
+  // These leave the deployed version as it is, so a claim does not block them.
+  heal: ['restore', 'replaced', 'move', 'stopped-for-move', 'switch'],
+  start: ['restore', 'replaced', 'move', 'stopped-for-move'],
+  scale: ['restore', 'replaced', 'move', 'stopped-for-move'],
+  hooks: ['restore', 'replaced', 'move', 'stopped-for-move'],
+  backup: ['restore', 'move', 'stopped-for-move', 'switch'],
+  // Stopping never adds a writer.
+  stop: ['restore'],
+  resume: ['restore', 'move', 'replacement-pending'],
+  'resolve-files': ['restore'],
+  restore: ['restore'],
+  // These run inside an operation that has passed its own row and holds the lease. Every deploy and heal has such a step.
+  'deploy-step': ['switch'],
+  'backup-step': ['stopped-for-move', 'switch'],
+  // A drill works on a copy, and recovery only finishes what a crashed process began.
+  drill: [],
+  'crash-recovery': [],
+} as const satisfies Record<string, readonly BlockingState[]>;
+
+export type GuardedOperation = keyof typeof BLOCKED_BY;
+
+export function findBlocker(deps: Dependencies, operation: GuardedOperation, subject: GuardSubject): Blocker | null {
+  for (const state of BLOCKED_BY[operation]) {
+    const blocker = BLOCKING_STATES[state](deps, subject);
+    if (blocker) return blocker;
+  }
+  return null;
+}
+
+/** Throws LOCK_HELD, or USAGE if the stack is a replaced copy. */
+export function assertUnblocked(deps: Dependencies, operation: GuardedOperation, subject: GuardSubject): void {
+  const blocker = findBlocker(deps, operation, subject);
+  if (!blocker) return;
+  const { stack } = subject;
+  throw new Fault(blocker.code, `stack ${stack} is blocked: ${blocker.reason}`, { data: { stack, ...blocker.data } });
+}

@@ -1,0 +1,64 @@
+// The gate that operations on stacks pass: it checks the guards, takes the lease and records the run.
+import { asFault, type FaultCode } from '../../core/fault.ts';
+import type { LeaseSharing } from '../../state/leases.ts';
+import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { GuardSubject } from './blocking-states.ts';
+import { assertUnblocked, type GuardedOperation } from './find-blocker.ts';
+import { RunRecorder } from './run-recorder.ts';
+import { withLeases } from './with-leases.ts';
+
+export interface GateEntry extends GuardSubject {
+  readonly operation: GuardedOperation;
+}
+
+export interface GateOptions extends LeaseSharing {
+  readonly signal: AbortSignal | undefined;
+  /** By default, those of the entries' stacks. */
+  readonly leases?: readonly string[];
+}
+
+/** Throws the first blocker, or LOCK_HELD for a lease that is taken, before `work` starts. */
+export async function withGate<T>(
+  deps: Dependencies,
+  entries: readonly GateEntry[],
+  { leases = entries.map(({ stack }) => stack), ...options }: GateOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const check = (): void => {
+    const restoring = listUnfinishedRestores(deps);
+    for (const entry of entries) assertUnblocked(deps, entry.operation, { ...entry, restoring });
+  };
+  // A blocker says more than the lease that it holds, so it is reported first.
+  check();
+  return withLeases(deps, leases, options, (signal) => {
+    // Another process may have claimed the stack since. It does that under the lease, so this answer holds.
+    check();
+    return work(signal);
+  });
+}
+
+/**
+ * Like `withGate`, and ends the run that `work` starts, unless `work` has ended it. Once the run has started, an error
+ * that is no Fault gets the code `fallback`.
+ */
+export function withStackRun<T>(
+  deps: Dependencies,
+  entry: GateEntry,
+  { fallback = 'ENGINE_REFUSED', ...options }: GateOptions & { readonly fallback?: FaultCode },
+  work: (signal: AbortSignal, run: RunRecorder) => Promise<T>,
+): Promise<T> {
+  return withGate(deps, [entry], options, async (signal) => {
+    const run = new RunRecorder(deps, entry.stack);
+    try {
+      const result = await work(signal, run);
+      if (run.isOpen) run.finish('succeeded');
+      return result;
+    } catch (error) {
+      if (!run.isOpen) throw error;
+      const fault = asFault(error, fallback);
+      run.finish(signal.aborted || fault.code === 'CANCELLED' ? 'cancelled' : 'failed', fault.message);
+      throw fault;
+    }
+  });
+}

@@ -1,0 +1,283 @@
+// Tries every operation in every blocking state, through the services of the CLI and the API and under the controller.
+// The states have no holds unless they consist of one, so that only the gate can refuse an operation.
+
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openLedger } from '../../../src/adapters/sqlite/ledger.ts';
+import { App } from '../../../src/app/app.ts';
+import { Controller } from '../../../src/controller/controller.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { backup } from '../../../src/operations/backup/backup.ts';
+import { OperationContext } from '../../../src/operations/context.ts';
+import { deploy } from '../../../src/operations/deploy/deploy.ts';
+import { repairDrift } from '../../../src/operations/deploy/repair-drift.ts';
+import { BLOCKING_STATES } from '../../../src/operations/guards/blocking-states.ts';
+import { BLOCKED_BY } from '../../../src/operations/guards/find-blocker.ts';
+import { withGate } from '../../../src/operations/guards/with-stack-run.ts';
+import { markReplaced } from '../../../src/operations/lifecycle/replaced-copies.ts';
+import { QUIET_CALL } from '../../app/quiet-call.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const stack = 'shop';
+const { signal } = QUIET_CALL;
+const CALL = { ...QUIET_CALL, onPreview: () => {}, confirm: async () => {} };
+const compose = (image: string): string =>
+  `services: { web: { image: "windlass-test/${image}", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n`;
+const FILES = {
+  'shop/compose.yaml': compose('busybox:1'),
+  'shop/stack.yaml':
+    'apiVersion: windlass/v1\nkind: Stack\nhooks: { test: [{ sleep: 1s }] }\nbackup: { schedule: "* * * * *" }\n',
+  'blog/compose.yaml': 'services: { web: { image: windlass-test/busybox:1 } }\n',
+};
+
+class Fleet {
+  readonly sim = new SimEnvironment();
+  readonly ledger = openLedger({ directory: this.sim.dir, fleet: 'f' });
+  readonly requests = new Map<string, string>();
+  hasLedger = true;
+
+  static async deploy(): Promise<Fleet> {
+    const fleet = new Fleet();
+    onTestFinished(() => {
+      fleet.ledger.close();
+      fleet.sim.dispose();
+    });
+    new SimArchives(fleet.sim).volumes.set('shop_data', { file: 'orders' });
+    fleet.sim.source.push(FILES);
+    await fleet.sim.run(fleet.apply());
+    return fleet;
+  }
+
+  get deps() {
+    const ledger = { ...this.ledger, snapshot: (id: string) => ({ state: this.requests.get(id) }) };
+    const settings = { ...this.sim.deps.settings, pruneLimit: 1 };
+    return { ...this.sim.deps, settings, trust: this.hasLedger ? { deploy: 'none', ledger } : null };
+  }
+
+  get app(): App {
+    return new App(this.deps);
+  }
+
+  get ctx(): OperationContext {
+    return new OperationContext(this.deps);
+  }
+
+  get containers() {
+    return this.sim.world.containersOf(stack);
+  }
+
+  storeRequest(state: string, operation: string, plan: object): void {
+    this.requests.set('q1', state);
+    this.deps.state.request.intents.put('q1', { operation, plan: { archive: null, ...plan } });
+  }
+
+  async apply(): Promise<void> {
+    const { result } = await this.app.deployments.apply({ stacks: [], prune: true }, CALL);
+    const failure = result.failures[stack];
+    if (failure) throw new Fault(failure.code, failure.message);
+  }
+
+  async evaluate() {
+    return (await this.sim.evaluate()).find(({ name }) => name === stack);
+  }
+
+  async runController(ms: number): Promise<void> {
+    const controller = new Controller({ deps: this.deps, pollMs: 1e9, intervalMs: 1e9, log: () => {} });
+    await controller.start();
+    await this.sim.clock.sleep(ms);
+    await controller.stop();
+  }
+
+  hasRun(operation: string): boolean {
+    return this.deps.store.runs({ stack }).some((run) => run.operation === operation && run.outcome === 'succeeded');
+  }
+}
+
+const STATES: Record<string, (fleet: Fleet) => void> = {
+  none: () => {},
+  'never claimed': (fleet) => fleet.storeRequest('scheduled', 'move', { stack, target: 'store' }),
+  'cloned from': (fleet) => fleet.storeRequest('executing', 'clone', { stack, target: 'store' }),
+  claim: (fleet) => fleet.storeRequest('claimed', 'restore', { stack, target: stack }),
+  'claim, no ledger'(fleet) {
+    fleet.storeRequest('claimed', 'restore', { stack, target: stack });
+    fleet.hasLedger = false;
+  },
+  restore({ deps: { state } }) {
+    const plan = { stack, target: stack, archive: 'a' };
+    state.request.restores.put('r1', { id: 'r1', plan, phase: 'staged', startedAtMs: 1, endedAtMs: 0 });
+    // The controller must not resume this incomplete record.
+    state.runningRestores.add('r1');
+  },
+  move: (fleet) => fleet.storeRequest('executing', 'move', { stack, target: 'store' }),
+  'stopped-for-move'(fleet) {
+    fleet.requests.set('q1', 'indeterminate');
+    fleet.deps.state.stack.moveMarkers.put(stack, { move: 'q1', starts: {} });
+  },
+  replaced: ({ deps }) => markReplaced(deps, stack, 'blog', 'moved'),
+  'replacement-pending'({ deps }) {
+    deps.state.archive.syntheticCommits.put('c', { stack: 'store' });
+    deps.store.putApplied({ ...deps.store.applied('blog'), stack: 'store', revision: 'c', prune: false });
+    markReplaced(deps, stack, 'store', 'moved');
+  },
+  switch: ({ deps }) =>
+    deps.state.request.switchLocks.put('r1', { restore: 'r1', stack: 'x', dependents: [], locations: ['shop_data'] }),
+  'switch, dependent': ({ deps }) =>
+    deps.state.request.switchLocks.put('r1', { restore: 'r1', stack: 'x', dependents: [stack], locations: [] }),
+};
+
+interface Attempt {
+  readonly prepare?: (fleet: Fleet) => unknown;
+  readonly run: (fleet: Fleet) => Promise<unknown>;
+  /** Whether the operation took effect. By default, whether it returned. */
+  readonly isDone?: (fleet: Fleet) => boolean;
+}
+
+const update = {
+  prepare: ({ sim }: Fleet) => sim.source.push({ 'shop/compose.yaml': compose('busybox:2') }),
+  isDone: ({ containers }: Fleet) => containers[0].spec.image.endsWith(':2'),
+};
+const drift = {
+  prepare: ({ sim }: Fleet) => sim.world.kill('shop-web-1'),
+  isDone: ({ containers }: Fleet) => containers[0].state === 'running',
+};
+const removal = {
+  prepare: ({ sim }: Fleet) => sim.source.push({ shop: null }),
+  isDone: ({ containers }: Fleet) => containers.length === 0,
+};
+const suspend = ({ app }: Fleet) => app.stacks.suspend({ stack, reason: 'test', untilMs: 0 });
+const suspension = {
+  prepare: suspend,
+  isDone: ({ deps }: Fleet) => deps.store.holds(stack).every(({ kind }) => kind !== 'suspended'),
+};
+const changeRunState = (action: string) => (fleet: Fleet) => fleet.app.stacks.changeRunState({ stack, action }, CALL);
+const deployEvaluated = (options: object) => async (fleet: Fleet) => {
+  const stacks = [await fleet.evaluate()];
+  const { failures } = await deploy({ ctx: fleet.ctx, stacks, layers: [[stack]], trigger: 'test', ...options });
+  if (failures.has(stack)) throw failures.get(stack);
+};
+const passGate = (operation: string) => ({
+  run: ({ deps }: Fleet) => withGate(deps, [{ operation, stack }], { signal }, async () => {}),
+});
+
+/** The word before a colon is the row of the product's table. */
+const OPERATIONS: Record<string, Attempt> = {
+  'deploy: apply': { ...update, run: (fleet) => fleet.apply() },
+  'deploy: reconcile': {
+    ...update,
+    run: ({ app }) =>
+      app.deployments.reconcile({ wait: false, timeoutMs: 1_000 }, { ...QUIET_CALL, onPreview: () => {} }),
+  },
+  'deploy: rollback': {
+    async prepare(fleet) {
+      update.prepare(fleet);
+      await fleet.apply();
+    },
+    run: ({ app }) => app.deployments.rollback({ stack }, CALL),
+    isDone: (fleet) => !update.isDone(fleet),
+  },
+  'deploy: controller': { ...update, run: (fleet) => fleet.runController(10_000) },
+  'deploy: planned earlier': { ...update, run: deployEvaluated({}) },
+  'heal: apply': { ...drift, run: (fleet) => fleet.apply() },
+  'heal: controller': { ...drift, run: (fleet) => fleet.runController(10_000) },
+  'heal: partial': { ...drift, run: async (fleet) => repairDrift(fleet.ctx, await fleet.evaluate(), 'test', signal) },
+  'prune: apply': { ...removal, run: (fleet) => fleet.apply() },
+  'prune: named': {
+    ...removal,
+    async run({ app }) {
+      const { digest } = (await app.deployments.previewPrune({ stacks: [stack] })).result;
+      const { details } = await app.deployments.prune({ stacks: [stack], digest }, CALL);
+      if (details.has(stack)) throw details.get(stack);
+    },
+  },
+  'prune: controller': { ...removal, run: (fleet) => fleet.runController(10_000) },
+  'start: start': { ...drift, run: changeRunState('start') },
+  'start: restart': { run: changeRunState('restart') },
+  stop: { run: changeRunState('stop'), isDone: (fleet) => !drift.isDone(fleet) },
+  scale: {
+    prepare: suspend,
+    run: ({ app }) => app.stacks.scale({ stack, replicas: { web: 2 } }, CALL),
+    isDone: ({ containers }) => containers.length === 2,
+  },
+  hooks: { run: ({ app }) => app.hooks.run({ stack, phase: 'test' }, CALL), isDone: (fleet) => fleet.hasRun('test') },
+  'backup: command': {
+    run: ({ app }) => app.backups.create({ stack }, CALL),
+    isDone: (fleet) => fleet.hasRun('backup'),
+  },
+  'backup: controller': {
+    prepare: ({ deps }) => deps.state.stack.backupSchedules.put(stack, { schedule: '* * * * *', sinceMs: 0 }),
+    run: (fleet) => fleet.runController(35_000),
+    isDone: (fleet) => fleet.hasRun('backup'),
+  },
+  'resume: command': { ...suspension, run: ({ app }) => app.stacks.resume({ stack }) },
+  'resume: API': { ...suspension, run: ({ app }) => app.serving.resume({ stack }) },
+  'resolve-files': { run: ({ app }) => app.deployments.resolveFiles({ stack, side: 'git', paths: [] }, CALL) },
+  'deploy-step': { ...update, run: deployEvaluated({ operation: 'restore' }) },
+  'backup-step': { run: ({ ctx }) => backup(ctx, stack, { signal, isNested: true }) },
+  // These need archives and stored plans, which their own tests provide.
+  restore: passGate('restore'),
+  drill: passGate('drill'),
+  'crash-recovery': passGate('crash-recovery'),
+};
+
+/**
+ * One column for each state, in the order of `STATES`.
+ * `.` runs, `h` is left held or waiting, `L` fails with LOCK_HELD, and `U` with USAGE.
+ */
+const EXPECTED = `
+  deploy: apply            . . .  h h  h  h h  h h  L L
+  deploy: reconcile        . . .  h h  h  h h  h h  h L
+  deploy: rollback         . . .  h h  h  h h  h h  h L
+  deploy: controller       . . .  h h  h  h h  h h  h h
+  deploy: planned earlier  . . .  L L  L  L L  U U  L L
+  heal: apply              . . .  . .  h  h h  h h  L L
+  heal: controller         . . .  . .  h  h h  h h  h h
+  heal: partial            . . .  . .  L  L L  U U  L L
+  prune: apply             . . .  L L  L  L .  . .  . L
+  prune: named             . . .  L L  L  L .  . .  . L
+  prune: controller        . . .  h h  h  h .  . .  . h
+  start: start             . . .  . .  L  L L  U U  . L
+  start: restart           . . .  . .  L  L L  U U  . L
+  stop                     . . .  . .  L  . .  . .  . L
+  scale                    . . .  . .  L  L L  U U  . L
+  hooks                    . . .  . .  L  L L  U U  . L
+  backup: command          . . .  . .  L  L L  . .  L L
+  backup: controller       . . .  . .  h  h h  . .  h h
+  resume: command          . . .  . .  L  L .  . U  . .
+  resume: API              . . .  . .  L  L L  L L  . .
+  resolve-files            . . .  . .  L  . .  . .  . L
+  deploy-step              . . .  . .  .  . .  . .  L L
+  backup-step              . . .  . .  .  . L  . .  L .
+  restore                  . . .  . .  L  . .  . .  . L
+  drill                    . . .  . .  .  . .  . .  . L
+  crash-recovery           . . .  . .  .  . .  . .  . L
+`;
+const ROWS = EXPECTED.trim()
+  .split('\n')
+  .map((line) => line.trim().split(/ {2,}/))
+  .map(([name, ...cells]) => ({ name, cells: cells.join(' ').split(' ') }));
+const CODES = { L: 'LOCK_HELD', U: 'USAGE' };
+
+it('covers every operation and every blocking state', () => {
+  expect(ROWS.map(({ name }) => name)).toEqual(Object.keys(OPERATIONS));
+  expect(new Set(ROWS.map(({ name }) => name.split(':')[0]))).toEqual(new Set(Object.keys(BLOCKED_BY)));
+  expect(Object.keys(STATES)).toEqual(expect.arrayContaining(Object.keys(BLOCKING_STATES)));
+  for (const { cells } of ROWS) expect(cells).toHaveLength(Object.keys(STATES).length);
+});
+
+describe.each(ROWS)('$name', ({ name, cells }) => {
+  it.each(Object.keys(STATES).map((state, index) => [state, cells[index]]))('in state %s: %s', async (state, cell) => {
+    const { prepare, run, isDone } = OPERATIONS[name];
+    const fleet = await Fleet.deploy();
+    await fleet.sim.run(Promise.resolve(prepare?.(fleet)));
+    STATES[state](fleet);
+    const error = await fleet.sim.run(run(fleet)).then(
+      () => undefined,
+      (thrown) => thrown,
+    );
+    if (error !== undefined && !(error instanceof Fault)) throw error;
+    expect({ code: error?.code, isDone: isDone?.(fleet) ?? !error }).toEqual({
+      code: CODES[cell],
+      isDone: cell === '.',
+    });
+  });
+});
