@@ -72,7 +72,7 @@ export class ActionRunner {
     for (;;) {
       this.#session.update({ current: { id, attempt, startedAtMs } });
       this.#session.save();
-      this.#session.note(`${this.#label(action)}: ${action.name}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
+      this.#session.note(`${this.#label(action)}${attempt > 1 ? ` (attempt ${attempt})` : ''}`);
       const outcome = await this.#runAttempt(action, attempt, log);
       const isLastAttempt =
         outcome.result !== 'failed' ||
@@ -94,7 +94,7 @@ export class ActionRunner {
   }
 
   #label(action: HookAction): string {
-    return `${this.#session.state.run.phase} hook ${action.id}`;
+    return `${this.#session.state.run.phase} hook ${action.id}: ${action.name}`;
   }
 
   /** Stops any work that the interrupted action left running. Call it before changing anything else. */
@@ -205,7 +205,7 @@ export class ActionRunner {
     });
     this.#session.save();
     if (outcome.result !== 'done' || outcome.message !== '')
-      this.#session.note(`${this.#label(action)} ${outcome.result}: ${outcome.message || action.name}`);
+      this.#session.note(`${this.#label(action)}: ${outcome.result}${outcome.message && ` (${outcome.message})`}`);
     await this.#applyDeletePolicy(action, record);
     this.#session.deps.afterAction?.();
     // Even with `on_failure: continue`, the next action must not start while this one may still be running.

@@ -114,7 +114,7 @@ describe('with a controller', () => {
     expect(JSON.parse((await remote('resume shop -o json')).out)).toEqual({ stack: 'shop', lifted: [hold] });
     const backup = await sim.run(remote('backup shop'));
     expect(await server.app.backups.list({})).toMatchObject([{ id: backup.out.trim() }]);
-    expect(backup.err).toContain(backup.out.trim());
+    expect(backup.err).toMatch(/^reading volume data\n[\s\S]*^backed up shop: /m);
   });
 
   it('reconciles and waits, but reports no success at an old commit', async () => {
