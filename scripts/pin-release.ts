@@ -1,106 +1,144 @@
-// `node scripts/pin-release.ts PROGRAM FOLDER`: records what a released program stores and prints, for test/compat.
-// Needs the engine and the test images. Run it once per release; never rewrite an existing folder.
-import { execFileSync, spawn } from 'node:child_process';
+// `node scripts/pin-release.ts CHECKOUT FOLDER`: records what a built release stores and prints, for test/compat.
+// Needs root, the engine and the test images. Run it once per release; never rewrite an existing folder.
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { gzipSync } from 'node:zlib';
+import { SftpDouble } from '../test/adapters/archive/sftp/sftp-double.ts';
+import { startReceiver } from '../test/compat/receiver.ts';
+import { startHosts } from '../test/hosts/host-set.ts';
+import { computeDigests } from './pin-release/digests.ts';
+import {
+  API_TOKEN,
+  commit,
+  createInstallation,
+  exec,
+  FLEET,
+  git,
+  PLAIN_COMPOSE,
+  ROOT,
+  removeStacks,
+} from './pin-release/installation.ts';
 
-const [program, target] = process.argv.slice(2).map((path) => resolve(path));
-if (program === undefined || target === undefined) throw new Error('usage: pin-release.ts PROGRAM FOLDER');
+if (process.argv.length !== 4) throw new Error('usage: pin-release.ts CHECKOUT FOLDER');
+const [checkout, target] = process.argv.slice(2).map((path) => resolve(path)) as [string, string];
+const program = join(checkout, 'dist/main.js');
 
-/** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
-const ROOT = '/tmp/windlass-pin';
-const FLEET = join(ROOT, 'fleet');
-const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
-const STACKS = ['pin-shop', 'pin-paused', 'pin-cache'];
+/** The ID of each stack's archive. */
+type Archives = Readonly<Record<string, string>>;
 
-const exec = (cwd: string, file: string, args: readonly string[], input = ''): string =>
-  execFileSync(file, args, { cwd, input, encoding: 'utf8' }).trim();
-const git = (...args: string[]): string => exec(FLEET, 'git', args);
-const docker = (...args: string[]): string => exec(ROOT, 'docker', args);
-const windlass = (...args: string[]): string => exec(ROOT, program, args);
-const writeNote = (text: string): string =>
+const windlass = (...args: string[]): Promise<string> => exec(ROOT, program, args);
+const writeNote = (text: string): Promise<string> =>
   exec(ROOT, 'docker', ['exec', '-i', 'pin-shop-web-1', 'tee', '/data/note'], text);
+const pack = (name: string, folder: string, ...paths: string[]): Promise<string> =>
+  exec(folder, 'tar', ['--numeric-owner', '-czf', join(target, name), ...paths]);
 
-function commit(files: Readonly<Record<string, string>>): void {
-  for (const [path, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(FLEET, path)), { recursive: true });
-    writeFileSync(join(FLEET, path), text);
+function writeJson(name: string, value: unknown): void {
+  mkdirSync(dirname(join(target, name)), { recursive: true });
+  writeFileSync(join(target, name), `${JSON.stringify(value, null, 2)}\n`);
+}
+
+async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
+  const deadline = Date.now() + 180_000;
+  while (!(await isDone())) {
+    if (Date.now() > deadline) throw new Error(`waited 3 minutes for ${what}`);
+    await sleep(2_000);
   }
-  git('add', '-A');
-  git('commit', '-qm', 'Add stacks');
 }
 
-function createFleet(cli: string): void {
-  const key = join(ROOT, 'key');
-  exec(ROOT, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'admin', '-f', key]);
-  git('init', '-q', '-b', 'main');
-  git('config', 'user.name', 'test');
-  git('config', 'user.email', 'test@example.invalid');
-  git('config', 'gpg.format', 'ssh');
-  git('config', 'user.signingkey', `${key}.pub`);
-  commit({
-    'stacks/pin-shop/compose.yaml': `services:\n  web: { ${SERVICE}, volumes: ["./motd:/motd:ro", "data:/data"] }\nvolumes: { data: {} }\n`,
-    'stacks/pin-shop/motd': 'hello\n',
-    'stacks/pin-paused/compose.yaml': `services: { web: { ${SERVICE} } }\n`,
-    'stacks/pin-cache.yaml':
-      'apiVersion: windlass/v1\nkind: Stack\napp: redis\nvars: { image: "windlass-test/redis:7" }\n',
-  });
-  const config = join(ROOT, 'windlass.yaml');
-  writeFileSync(
-    config,
-    'apiVersion: windlass/v1\nkind: Controller\nstate: state\nsources: [{ url: fleet, ref: main }]\nreconcile: { settle: 1s }\n',
-  );
-  appendFileSync(config, `${exec(FLEET, cli, ['trust', 'init', '--admin', `admin=${key}.pub`])}\n`);
+async function deployAndBackUp(): Promise<Archives> {
+  await windlass('apply', '--yes');
+  await exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
+  await writeNote('archived');
+  const archives: Record<string, string> = {};
+  for (const stack of ['pin-shop', 'pin-cache', 'pin-edge@attic', 'pin-notes', 'pin-site'])
+    archives[stack] = await windlass('backup', stack);
+  await windlass('backups', 'replicate');
+  await windlass('backups', 'export', archives['pin-shop']!, join(target, 'pin-shop.bak'));
+  await writeNote('damaged');
+  return archives;
 }
 
-async function runSignedRestore(cli: string, archive: string): Promise<void> {
-  exec(FLEET, cli, ['request', 'restore', 'pin-shop', '--archive', archive, '--id', 'undo', '--reason', 'test', '-y']);
-  exec(FLEET, cli, ['approve', 'undo', '--yes']);
-  const controller = spawn(cli, ['run'], { cwd: ROOT, stdio: 'inherit' });
+/** Lets a controller deploy a stack, run a signed restore and announce another request. Then records its API. */
+async function recordController(archives: Archives): Promise<void> {
+  const request = (...args: string[]): Promise<string> =>
+    exec(FLEET, program, ['request', ...args, '--reason', 'test', '--yes']);
+  await commit({ 'stacks/pin-paused/compose.yaml': PLAIN_COMPOSE });
+  await request('restore', 'pin-shop', '--archive', archives['pin-shop']!, '--id', 'undo');
+  await exec(FLEET, program, ['approve', 'undo', '--yes']);
+  await request('purge', 'pin-cache', '--volumes', 'all', '--id', 'waiting', '--no-approve');
+  const controller = spawn(program, ['run'], { cwd: ROOT, stdio: ['ignore', 'inherit', 'pipe'] });
   const exited = once(controller, 'exit');
+  let log = '';
+  controller.stderr.on('data', (chunk) => (log += chunk)).pipe(process.stderr);
   try {
-    const deadline = Date.now() + 180_000;
-    while (!/state +succeeded/.test(windlass('requests', 'undo'))) {
-      if (Date.now() > deadline) throw new Error('the restore did not succeed within 3 minutes');
-      await sleep(2_000);
-    }
+    await waitFor('the restore', async () => /state +succeeded/.test(await windlass('requests', 'undo')));
+    await windlass('wait', 'pin-paused');
+    await windlass('suspend', 'pin-paused', '--reason', 'maintenance');
+    await exec(ROOT, 'git', ['clone', '-q', 'fleet', 'clone']);
+    const readPublished = (): Promise<string> => exec(join(ROOT, 'clone'), program, ['requests', 'undo']);
+    await waitFor('the status document', async () => (await readPublished()).includes('succeeded'));
+    await waitFor('a quiet controller', async () => {
+      const before = await windlass('get', '-o', 'json');
+      await sleep(5_000);
+      return before === (await windlass('get', '-o', 'json'));
+    });
+    await recordApi(/listening on (http\S+)/.exec(log)![1]!, archives);
   } finally {
     controller.kill();
     await exited;
   }
 }
 
-function removeStacks(): void {
-  for (const stack of STACKS) docker('compose', '-p', stack, 'down', '--volumes', '--timeout', '1');
-  // The restore retained this volume, and no container names it any more.
-  docker('volume', 'rm', '--force', 'pin-shop_data');
+/** Records the routes that answer from the state. The OpenAPI document stands in for those that need containers. */
+async function recordApi(address: string, archives: Archives): Promise<void> {
+  const get = (path: string): Promise<Response> =>
+    fetch(`${address}/api/v1${path}`, { headers: { authorization: `Bearer ${API_TOKEN}` } });
+  const paths = [
+    '/session',
+    '/stacks',
+    '/stacks?node=attic',
+    '/stacks/pin-edge@attic',
+    '/stacks/pin-edge@attic/hooks',
+    '/stacks/pin-edge@attic/hooks/graph?phase=post_install',
+    '/stacks/pin-edge@attic/hook-runs',
+    '/stacks/pin-shop/history',
+    '/stacks/missing',
+    '/history?limit=3',
+    '/events?stack=pin-shop',
+    '/backups',
+    '/backups/timeline?stack=pin-shop',
+    '/backups/replicas',
+    `/backups/${archives['pin-edge@attic']}?store=offsite`,
+    '/requests',
+    '/requests/undo',
+    '/cli/addresses/pin-edge',
+    '/cli/requests/undo/receipt',
+  ];
+  const answers = [];
+  for (const path of paths) {
+    const response = await get(path);
+    answers.push({ path, status: response.status, body: await response.json() });
+  }
+  writeJson('api.json', answers);
+  writeFileSync(join(target, 'openapi.json.gz'), gzipSync(await (await get('/openapi.json')).text()));
 }
 
-mkdirSync(ROOT);
-try {
-  mkdirSync(target);
-  mkdirSync(FLEET);
-  createFleet(program);
-  windlass('apply', '--yes');
-  windlass('reconcile', '--all');
-  exec(ROOT, program, ['vault', 'set', 'token'], 'pinned value');
-  writeNote('archived');
-  const archive = windlass('backup', 'pin-shop');
-  windlass('backup', 'pin-cache');
-  windlass('backups', 'export', archive, join(target, 'pin-shop.bak'));
-  writeNote('damaged');
-  await runSignedRestore(program, archive);
-  windlass('suspend', 'pin-paused', '--reason', 'maintenance');
-  commit({ 'stacks/pin-new/compose.yaml': `services: { web: { ${SERVICE} } }\n` });
-  const commands = {
+async function recordCommands(archives: Archives): Promise<void> {
+  const onController = {
     get: ['get'],
     'get-stack': ['get', 'pin-shop'],
+    'get-node': ['get', 'pin-edge@attic'],
+    'get-overlay': ['get', 'pin-notes'],
     history: ['history'],
     events: ['events'],
     'backups-list': ['backups', 'list'],
-    'backups-show': ['backups', 'show', archive],
+    'backups-list-encrypted': ['backups', 'list', '--store', 'offsite'],
+    'backups-show': ['backups', 'show', archives['pin-shop']!],
+    'backups-show-overlay': ['backups', 'show', archives['pin-notes']!],
+    'backups-show-packed': ['backups', 'show', archives['pin-site']!],
     requests: ['requests'],
     request: ['requests', 'undo'],
     'trust-status': ['trust', 'status'],
@@ -108,15 +146,47 @@ try {
     validate: ['validate'],
     plan: ['plan', 'pin-new'],
   };
-  mkdirSync(join(target, 'goldens'));
-  for (const [name, args] of Object.entries(commands)) {
-    const golden = { args, atMs: Date.now(), output: JSON.parse(windlass(...args, '-o', 'json')) };
-    writeFileSync(join(target, 'goldens', `${name}.json`), `${JSON.stringify(golden, null, 2)}\n`);
-  }
-  cpSync(join(ROOT, 'windlass.yaml'), join(target, 'windlass.yaml'));
-  git('bundle', 'create', '-q', join(target, 'fleet.bundle'), '--all');
-  exec(ROOT, 'tar', ['--numeric-owner', '-czf', join(target, 'state.tar.gz'), 'state']);
-} finally {
-  removeStacks();
-  rmSync(ROOT, { recursive: true, force: true });
+  const inClone = {
+    'published-backups': ['backups', 'list', '--published'],
+    'published-requests': ['requests', '--published'],
+    'published-receipt': ['requests', 'undo', '--receipt', '--published'],
+  };
+  for (const [cwd, commands] of Object.entries({ '.': onController, clone: inClone }))
+    for (const [name, args] of Object.entries(commands)) {
+      const output = JSON.parse(await exec(join(ROOT, cwd), program, [...args, '-o', 'json']));
+      writeJson(`goldens/${name}.json`, { args, cwd, atMs: Date.now(), output });
+    }
 }
+
+await using cleanup = new AsyncDisposableStack();
+mkdirSync(ROOT);
+cleanup.defer(() => rmSync(ROOT, { recursive: true, force: true }));
+mkdirSync(target);
+cleanup.defer(removeStacks);
+const { hosts } = cleanup.adopt(await startHosts(['attic']), (set) => set.stop());
+const replica = cleanup.adopt(await SftpDouble.start(), (server) => server.stop());
+let isReceiverUp = false;
+const receiver = cleanup.adopt(await startReceiver(() => isReceiverUp), ({ stop }) => void stop());
+
+await createInstallation(program, { node: hosts.attic, replica, receiverUrl: receiver.url });
+const archives = await deployAndBackUp();
+await recordController(archives);
+await commit({ 'stacks/pin-new/compose.yaml': PLAIN_COMPOSE });
+await recordCommands(archives);
+cpSync(join(ROOT, 'windlass.yaml'), join(target, 'windlass.yaml'));
+await git('bundle', 'create', '-q', join(target, 'fleet.bundle'), '--all');
+await pack('state.tar.gz', ROOT, 'state', 'overlay', 'api-token');
+await pack('encrypted-store.tar.gz', replica.pathOf(''), 'store');
+const restores = {
+  'pin-shop': 'pin-shop',
+  'pin-copy': 'pin-shop',
+  'pin-edge@attic': 'pin-edge@attic',
+  'pin-site': 'pin-site',
+};
+writeJson('digests.json', await computeDigests(checkout, join(ROOT, 'state/archives'), archives, restores));
+
+// The packed state still holds the queue. Without the last commit, this pass has nothing to add to it.
+await git('reset', '-q', '--hard', 'HEAD~');
+isReceiverUp = true;
+await windlass('run', '--once');
+writeJson('notifications.json', receiver.messages);

@@ -1,30 +1,125 @@
-// Access to what release 0.1.0 stored and printed. See fixtures/release-0.1.0/README.md.
+// Access to what the releases stored and printed. See the README of each fixtures/release-* folder.
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { parse, stringify } from 'yaml';
+import { SftpDouble, USER } from '../adapters/archive/sftp/sftp-double.ts';
 import { PROGRAM } from '../program.ts';
+import { startReceiver } from './receiver.ts';
 
-export const RELEASE = resolve(import.meta.dirname, '../../fixtures/release-0.1.0');
+export class Release {
+  readonly name: string;
 
-export const readGolden = (name: string) => JSON.parse(readFileSync(join(RELEASE, 'goldens', `${name}.json`), 'utf8'));
+  constructor(name: string) {
+    this.name = name;
+  }
 
-/** Returns a new folder that holds the release's windlass.yaml, repository and state directory. */
-export function unpackRelease(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'wlt-release-'));
-  execFileSync('tar', ['--no-same-owner', '-xzf', join(RELEASE, 'state.tar.gz'), '-C', folder]);
-  execFileSync('git', ['clone', '-q', '-b', 'main', join(RELEASE, 'fleet.bundle'), join(folder, 'fleet')]);
-  cpSync(join(RELEASE, 'windlass.yaml'), join(folder, 'windlass.yaml'));
-  return folder;
+  pathOf(file: string): string {
+    return resolve(import.meta.dirname, `../../fixtures/release-${this.name}`, file);
+  }
+
+  readJson(file: string) {
+    return JSON.parse(readFileSync(this.pathOf(file), 'utf8'));
+  }
+
+  readGolden(name: string) {
+    return this.readJson(`goldens/${name}.json`);
+  }
+
+  listGoldens(): string[] {
+    return readdirSync(this.pathOf('goldens')).map((file) => basename(file, '.json'));
+  }
+
+  /** Tests set the clock back to this time, because requests and queued notifications expire. */
+  get recordedAtMs(): number {
+    return this.readGolden('plan').atMs;
+  }
 }
 
-/** Runs the current program with its clock set back to the recording, because requests expire. */
-export async function runCurrent(folder: string, args: readonly string[]): Promise<string> {
-  const offsetMs = readGolden('plan').atMs - Date.now();
-  const clock = `data:text/javascript,const now = Date.now; Date.now = () => now() + ${offsetMs};`;
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', clock, PROGRAM, ...args], {
-    cwd: folder,
-  });
-  return stdout.trim();
+export const FIRST_RELEASE = new Release('0.1.0');
+export const SECOND_RELEASE = new Release('1b478c4c');
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE];
+/** These goldens need Compose and an engine, so test/e2e compares them. */
+export const ENGINE_GOLDENS = ['validate', 'plan'];
+
+const extract = (archive: string, folder: string) =>
+  execFileSync('tar', ['--no-same-owner', '-xzf', archive, '-C', folder]);
+
+/** A temporary copy of a release's windlass.yaml, repository and state directory. */
+export class Installation {
+  readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'wlt-release-')));
+  readonly #release: Release;
+  readonly #cleanup = new AsyncDisposableStack();
+  /** The notifications that the installation's webhook has received. */
+  messages: readonly Record<string, unknown>[] = [];
+
+  private constructor(release: Release) {
+    this.#release = release;
+    this.#cleanup.defer(() => rmSync(this.folder, { recursive: true, force: true }));
+  }
+
+  static async unpack(release: Release): Promise<Installation> {
+    const installation = new Installation(release);
+    const git = (...args: string[]) => execFileSync('git', args, { cwd: installation.folder });
+    extract(release.pathOf('state.tar.gz'), installation.folder);
+    cpSync(release.pathOf('windlass.yaml'), installation.pathOf('windlass.yaml'));
+    git('clone', '-q', '-b', 'main', release.pathOf('fleet.bundle'), 'fleet');
+    git('-C', 'fleet', 'fetch', '-q', 'origin', 'refs/windlass/*:refs/windlass/*');
+    git('clone', '-q', 'fleet', 'clone');
+    if (existsSync(release.pathOf('encrypted-store.tar.gz'))) await installation.#replaceServers();
+    return installation;
+  }
+
+  /** The recorded ports are gone. This serves the replica and the webhook anew, and leaves the node unreachable. */
+  async #replaceServers(): Promise<void> {
+    const replica = this.#cleanup.adopt(await SftpDouble.start(), (server) => server.stop());
+    const receiver = this.#cleanup.adopt(await startReceiver(), ({ stop }) => void stop());
+    this.messages = receiver.messages;
+    extract(this.#release.pathOf('encrypted-store.tar.gz'), replica.pathOf(''));
+    writeFileSync(this.pathOf('replica-key'), replica.clientKey, { mode: 0o600 });
+    const config = parse(readFileSync(this.pathOf('windlass.yaml'), 'utf8'));
+    config.archives.replicas[0].url = `sftp://${USER}@127.0.0.1:${replica.port}/store`;
+    config.archives.replicas[0].hostKey = replica.fingerprint;
+    // A test that opens the installation in its own process has another working directory.
+    config.archives.replicas[0].sshKeyFile = this.pathOf('replica-key');
+    config.api.tokenFile = this.pathOf('api-token');
+    config.sources[0].url = this.pathOf('fleet');
+    Object.assign(config, { state: this.pathOf('state'), overlay: this.pathOf('overlay') });
+    config.notify[0].url = receiver.url;
+    config.nodes.attic = { host: `unix://${this.pathOf('no-attic.sock')}` };
+    writeFileSync(this.pathOf('windlass.yaml'), stringify(config));
+  }
+
+  pathOf(file: string): string {
+    return join(this.folder, file);
+  }
+
+  /** Runs the current program at the time of the recording. */
+  async run(args: readonly string[], cwd = '.'): Promise<string> {
+    const offsetMs = this.#release.recordedAtMs - Date.now();
+    const clock = `data:text/javascript,const now = Date.now; Date.now = () => now() + ${offsetMs};`;
+    const { stdout } = await promisify(execFile)(process.execPath, ['--import', clock, PROGRAM, ...args], {
+      cwd: this.pathOf(cwd),
+    });
+    return stdout.trim();
+  }
+
+  async runJson(args: readonly string[], cwd = '.') {
+    return JSON.parse(await this.run([...args, '-o', 'json'], cwd));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#cleanup.disposeAsync();
+  }
 }

@@ -1,0 +1,107 @@
+// Sets up and removes the installation that a release is recorded in: a repository, a second node and a replica.
+import { execFile } from 'node:child_process';
+import { appendFileSync, cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { stringify } from 'yaml';
+import { type SftpDouble, USER } from '../../test/adapters/archive/sftp/sftp-double.ts';
+import type { Host } from '../../test/hosts/host.ts';
+
+/** The state stores absolute paths, so a fixed neutral folder keeps the recording free of local details. */
+export const ROOT = '/tmp/windlass-pin';
+export const FLEET = join(ROOT, 'fleet');
+export const API_TOKEN = 'the-token-of-the-pinned-release-0123456789';
+
+const SERVICE = 'image: "windlass-test/busybox:1", network_mode: none, init: true, command: sleep 9999';
+const STACK = 'apiVersion: windlass/v1\nkind: Stack\n';
+const LOCAL_STACKS = ['pin-shop', 'pin-paused', 'pin-cache', 'pin-site', 'pin-notes'];
+/** With more files than this, an archive packs them and has a manifest of version 5. */
+const MAX_UNPACKED_FILES = 256;
+
+export const PLAIN_COMPOSE = `services: { web: { ${SERVICE} } }\n`;
+const DATA_COMPOSE = `services:\n  web: { ${SERVICE}, volumes: ["./motd:/motd:ro", "data:/data"] }\nvolumes: { data: {} }\n`;
+
+/** Asynchronous, because the replica and the receiver are served by this process. */
+export async function exec(cwd: string, file: string, args: readonly string[], input = ''): Promise<string> {
+  const running = promisify(execFile)(file, args, { cwd });
+  running.child.stdin?.on('error', () => {}).end(input);
+  return (await running).stdout.trim();
+}
+
+export const git = (...args: string[]): Promise<string> => exec(FLEET, 'git', args);
+
+function writeFiles(folder: string, files: Readonly<Record<string, string>>): void {
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text, { mode: 0o600 });
+  }
+}
+
+export async function commit(files: Readonly<Record<string, string>>): Promise<void> {
+  writeFiles(FLEET, files);
+  await git('add', '-A');
+  await git('commit', '-qm', 'Add stacks');
+}
+
+async function createFleet(key: string): Promise<void> {
+  mkdirSync(FLEET);
+  await git('init', '-q', '-b', 'main');
+  await git('config', 'user.name', 'test');
+  await git('config', 'user.email', 'test@example.invalid');
+  await git('config', 'gpg.format', 'ssh');
+  await git('config', 'user.signingkey', key);
+  const pages = Array.from({ length: MAX_UNPACKED_FILES }, (_, index) => [`stacks/pin-site/www/${index}`, '']);
+  await commit({
+    'stacks/pin-shop/compose.yaml': DATA_COMPOSE,
+    'stacks/pin-shop/motd': 'hello\n',
+    'stacks/pin-cache.yaml': `${STACK}app: redis\nvars: { image: "windlass-test/redis:7" }\n`,
+    'stacks/pin-edge/compose.yaml': DATA_COMPOSE,
+    'stacks/pin-edge/motd': 'hello from the attic\n',
+    'stacks/pin-edge/stack.yaml': `${STACK}node: attic\nhooks: { post_install: [{ sleep: 1s }] }\n`,
+    'stacks/pin-notes/compose.yaml': `services: { web: { ${SERVICE}, env_file: app.env, volumes: ["./data:/data"] } }\n`,
+    'stacks/pin-site/compose.yaml': `services: { web: { ${SERVICE}, volumes: ["./www:/www:ro"] } }\n`,
+    ...Object.fromEntries(pages),
+  });
+}
+
+export async function createInstallation(
+  program: string,
+  { node, replica, receiverUrl }: { readonly node: Host; readonly replica: SftpDouble; readonly receiverUrl: string },
+): Promise<void> {
+  await exec(ROOT, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'admin', '-f', 'key']);
+  await createFleet(join(ROOT, 'key.pub'));
+  const { host, sshKeyFile, knownHostsFile } = node.getSettings('ssh');
+  cpSync(sshKeyFile!, join(ROOT, 'node-key'));
+  cpSync(knownHostsFile!, join(ROOT, 'known_hosts'));
+  mkdirSync(replica.pathOf('store'));
+  const url = `sftp://${USER}@127.0.0.1:${replica.port}/store`;
+  const login = { sshKeyFile: 'replica-key', hostKey: replica.fingerprint };
+  writeFiles(ROOT, {
+    'overlay/stacks/pin-notes/app.env': 'TOKEN=not-in-git\n',
+    'overlay/stacks/pin-notes/data/note': 'in the overlay\n',
+    'api-token': API_TOKEN,
+    'replica-key': replica.clientKey,
+    'windlass.yaml': stringify({
+      apiVersion: 'windlass/v1',
+      kind: 'Controller',
+      state: 'state',
+      overlay: 'overlay',
+      sources: [{ url: 'fleet', ref: 'main', status: {} }],
+      reconcile: { settle: '1s' },
+      nodes: { attic: { host, sshKeyFile: 'node-key', knownHostsFile: 'known_hosts' } },
+      archives: { replicas: [{ name: 'offsite', kind: 'sftp', url, ...login, encrypt: true }] },
+      notify: [{ name: 'hook', kind: 'webhook', url: receiverUrl }],
+      api: { listen: '127.0.0.1:0', tokenFile: 'api-token' },
+    }),
+  });
+  const trust = await exec(FLEET, program, ['trust', 'init', '--admin', `admin=${join(ROOT, 'key.pub')}`]);
+  appendFileSync(join(ROOT, 'windlass.yaml'), `${trust}\n`);
+}
+
+export async function removeStacks(): Promise<void> {
+  const docker = (...args: string[]): Promise<string> => exec(ROOT, 'docker', args);
+  for (const stack of LOCAL_STACKS) await docker('compose', '-p', stack, 'down', '--volumes', '--timeout', '1');
+  // The restore retained these volumes, and no container names them any more.
+  const retained = await docker('volume', 'ls', '--quiet', '--filter', 'name=^pin-shop_data');
+  if (retained !== '') await docker('volume', 'rm', ...retained.split('\n'));
+}
