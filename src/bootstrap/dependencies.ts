@@ -1,32 +1,38 @@
 // The composition root: creates the adapters and assembles them into the dependencies of all operations.
 
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
+import { openSigningKey } from '../adapters/archive/signing.ts';
 import { RealClock } from '../adapters/clock/real-clock.ts';
 import { cleanScratchPeriodically } from '../adapters/files/scratch-folders.ts';
+import { createCredentialReader } from '../adapters/git/fetch/credentials.ts';
+import { readNetworkEnvironment } from '../adapters/git/git-command.ts';
+import { createStatusWriter } from '../adapters/git/status/status-writer.ts';
 import { lookupDnsRecords } from '../adapters/http/dns-lookup.ts';
 import { sendHttpRequest } from '../adapters/http/http-call.ts';
 import { redactor } from '../adapters/process/redact.ts';
+import { run } from '../adapters/process/run.ts';
 import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
+import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { listTrackedPaths } from '../operations/mounted-files/tracked-paths.ts';
 import { createClusterCheck } from '../operations/nodes/cluster-identity.ts';
 import { verifyEngine } from '../operations/nodes/engine-identity.ts';
 import { storedOverlay } from '../operations/overlay/setting.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Receiver } from '../ports/receiver.ts';
+import type { TrustConfig } from '../ports/trust-config.ts';
 import { State } from '../state/state.ts';
 import { openArchiveBackend } from './archives.ts';
 import { hasEnded, OWNER } from './lease-owner.ts';
 import { type OpenNodes, openNodes } from './nodes.ts';
-import type { DependencyOptions } from './options.ts';
+import type { DependencyOptions, TrustOptions } from './options.ts';
 import { readBundledApps, readVersion } from './package-files.ts';
-import { createReceiver } from './receivers.ts';
 import { openSecrets } from './secrets.ts';
 import { openConfiguredSource } from './source.ts';
-import { openStatusWriter } from './status.ts';
-import { createTrustConfig } from './trust.ts';
 
 export interface OpenDependencies extends Dependencies {
   /** Throws PATH_NOT_SHARED in a container whose state or overlay directory the engine sees differently. */
@@ -138,3 +144,65 @@ function createStateDir(stateDir: string): void {
     throw new Fault('FILES_FAILED', `cannot create the state directory ${stateDir}`, { cause });
   }
 }
+
+/** Creates the receivers of notifications. The senders are loaded with the first message. */
+function createReceiver(settings: ReceiverSettings, clock: Clock): Receiver {
+  const { name, kind, levels, stacks } = settings;
+  return {
+    name,
+    kind,
+    ...(levels && { levels }),
+    ...(stacks && { stacks }),
+    async send(notification, signal) {
+      const { sendNotification } = await import('../adapters/notify/send.ts');
+      return sendNotification(settings, notification, { env: process.env, nowMs: clock.nowMs(), signal });
+    },
+  };
+}
+
+/** Creates the writer of the status document, with its own credential or else that of the source. */
+function openStatusWriter(options: DependencyOptions, stateDir: string): Pick<Dependencies, 'statusWriter'> {
+  const { status, access = {} } = options;
+  if (status === undefined) return {};
+  const { knownHostsFile = join(stateDir, 'git', 'known_hosts'), caFile } = access;
+  const login = (status.passwordFile ?? status.sshKeyFile) === undefined ? access : status;
+  return {
+    statusWriter: createStatusWriter({
+      url: options.source.url,
+      scratchDir: join(stateDir, 'scratch'),
+      run,
+      key: () => openSigningKey(stateDir),
+      credentials: createCredentialReader({ ...login, knownHostsFile }, process.env),
+      network: { ...readNetworkEnvironment(), ...(caFile ? { GIT_SSL_CAINFO: caFile } : {}) },
+    }),
+  };
+}
+
+const MAX_TRUST_FILE_BYTES = 16 * 1024 * 1024;
+
+/** Creates the trust configuration, which reads the signer files again on each use. */
+function createTrustConfig(options: TrustOptions, ledger: TrustConfig['ledger']): TrustConfig {
+  const { deploy, anchor, allowedSignersFile, keyringFile, revokedFile } = options;
+  // An unreadable file becomes null, which fails all verification. It must never count as empty.
+  const read = (file: string): Uint8Array | null => {
+    try {
+      const stats = statSync(file);
+      return stats.isFile() && stats.size <= MAX_TRUST_FILE_BYTES ? readFileSync(file) : null;
+    } catch {
+      return null;
+    }
+  };
+  return {
+    deploy,
+    anchor,
+    ledger,
+    files: async () => ({
+      ...(allowedSignersFile ? { allowedSigners: decodeText(read(allowedSignersFile)) } : {}),
+      ...(keyringFile ? { keyring: read(keyringFile) } : {}),
+      ...(revokedFile ? { revoked: read(revokedFile) } : {}),
+    }),
+  };
+}
+
+const decodeText = (bytes: Uint8Array | null): string | null =>
+  bytes === null ? null : Buffer.from(bytes).toString('utf8');

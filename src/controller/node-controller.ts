@@ -3,11 +3,14 @@
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
+import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
+import { removeUnusedBuiltImages } from '../operations/images/built-images.ts';
 import { stopReplacedCopies } from '../operations/lifecycle/replaced-copies.ts';
+import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { FleetStatus } from './fleet-status.ts';
-import { collectGarbage } from './garbage-collector.ts';
+import { FLEET } from './fleet-status.ts';
 import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
 import { NodeMonitor } from './node-monitor.ts';
 import { Pruner } from './pruner.ts';
@@ -200,4 +203,25 @@ export class NodeController {
     await probe();
     await poll(deps.clock, PROBE_INTERVAL_MS, stop, probe);
   }
+}
+
+/** Removes a node's job containers and pre-restore data whose retention period has ended. */
+async function collectGarbage({ ctx, reporter, stop }: ControllerScope, monitor: NodeMonitor): Promise<void> {
+  try {
+    for (const name of await removeExpiredHookJobs(ctx, stop)) reporter.log(`removed the job container ${name}`);
+  } catch (error) {
+    monitor.reportError(error);
+  }
+  try {
+    for (const name of await removeExpiredData(ctx, stop))
+      reporter.emit(
+        FLEET,
+        'info',
+        'KeptDataRemoved',
+        `removed the pre-restore data ${name}: its retention period ended`,
+      );
+  } catch (error) {
+    reporter.logInternalError('removing expired pre-restore data', error);
+  }
+  await removeUnusedBuiltImages(ctx, stop, (stack, message) => reporter.log(message, { stack }));
 }

@@ -1,13 +1,16 @@
 // Holds the controllers of all nodes, and routes fleet-wide work to them.
 import { isEngineUnavailable } from '../core/engine-availability.ts';
+import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import { closeAbandonedRuns } from '../operations/guards/interrupted-runs.ts';
+import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
+import { FLEET, type FleetStatus } from './fleet-status.ts';
 import { NodeController, type NodeControllerParts } from './node-controller.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { ControllerScope, NodeStates } from './scope.ts';
-import { UnconfiguredNodes } from './unconfigured-nodes.ts';
+import { reportStackOutages } from './stack-outage.ts';
 import { waitAtMost } from './wait.ts';
 
 /** How long the fetch loop waits for the nodes, if there are several. Slower work continues in the background. */
@@ -107,5 +110,47 @@ export class Nodes implements NodeStates {
     const removed = listUndeclaredInventory(deps, revision.snapshot.fleet).filter(({ prune }) => prune);
     for (const node of new Set(removed.map(({ stack }) => getNodeName(stack))))
       if (node !== getNodeName(installed)) void this.find(node)?.resync.run(`${installed} is deployed`);
+  }
+}
+
+/**
+ * Reports the stacks of nodes that the settings lack. Their records are kept, so that adding the node again resumes
+ * them.
+ */
+class UnconfiguredNodes {
+  readonly #scope: ControllerScope;
+  readonly #fleetStatus: FleetStatus;
+  #reported: ReadonlySet<string> = new Set();
+
+  constructor(scope: ControllerScope, fleetStatus: FleetStatus) {
+    this.#scope = scope;
+    this.#fleetStatus = fleetStatus;
+  }
+
+  report(): void {
+    const { deps, ctx, revision, reporter } = this.#scope;
+    if (!revision.snapshot) return;
+    const { nodeNames } = ctx;
+    const { fleet, revision: accepted } = revision.snapshot;
+    const deployed = new Set(listInventory(deps).map(({ stack }) => stack));
+    const stacks = [...new Set([...fleet.stacks.keys(), ...fleet.broken.keys(), ...deployed])];
+    const byNode = Map.groupBy(
+      stacks.filter((stack) => !nodeNames.includes(getNodeName(stack))),
+      getNodeName,
+    );
+    for (const node of this.#reported) if (!byNode.has(node)) this.#fleetStatus.setOutage(node, null);
+    for (const [node, names] of byNode) {
+      const fault = new Fault('NODE_UNKNOWN', `node ${node} is not configured; add it to \`nodes\` in windlass.yaml`);
+      reportStackOutages(this.#scope, names, fault);
+      for (const name of names) {
+        const diagnostics = fleet.broken.get(name);
+        if (diagnostics && !deployed.has(name))
+          reporter.updateStatus(name, null, { kind: 'invalid', diagnostics }, accepted.commit);
+      }
+      if (this.#reported.has(node)) continue;
+      this.#fleetStatus.setOutage(node, { reason: 'EngineUnreachable', message: fault.message });
+      reporter.emit(FLEET, 'error', 'EngineUnreachable', fault.message);
+    }
+    this.#reported = new Set(byNode.keys());
   }
 }

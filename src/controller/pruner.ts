@@ -1,5 +1,4 @@
 // Prunes a node's stacks that git no longer declares, unless the guard or other work on them prevents it.
-
 import { findObservationFault } from '../core/diff/partial-observation.ts';
 import type { Applied } from '../core/state/applied.ts';
 import type { Observed } from '../core/state/observed.ts';

@@ -1,11 +1,12 @@
 // Turns any error that a handler throws into a status and a redacted JSON body.
+
+import { unescape as decodePercent } from 'node:querystring';
 import { HTTPException } from 'hono/http-exception';
 import { Fault, type FaultCode, type FaultData } from '../core/fault.ts';
 import { redactJson } from '../core/redact-json.ts';
 import type { Diagnostic } from '../core/spec/diagnostic.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import { UsageError } from '../core/usage-error.ts';
-import { spareEchoes } from './echoes.ts';
 
 /** The codes that only the server uses. All other errors have the code that the CLI prints. */
 const HTTP_STATUSES = {
@@ -98,4 +99,21 @@ export function describeError(
 export function toErrorResponse(error: unknown, reporting: ErrorReporting, url?: string): Response {
   const { status, body } = describeError(error, reporting, url);
   return Response.json(body, { status, headers: error instanceof HttpError ? error.headers : {} });
+}
+
+type Redact = (text: string) => string;
+
+/** Returns a `redact` that leaves the URL's own values as they are, or an error would confirm a guessed secret. */
+export function spareEchoes(redact: Redact, url: string): Redact {
+  const { pathname, searchParams } = new URL(url);
+  const values = [...pathname.split('/').map((segment) => decodePercent(segment)), ...[...searchParams].flat()];
+  // Only a value that contains a whole secret is spared. Any other could cut a secret into unrecognisable parts.
+  const echoes = [...new Set(values.flatMap((value) => [value, ...value.split('@')]))]
+    .filter((value) => redact(value) !== value)
+    .sort((a, b) => b.length - a.length);
+  const redactAround = (text: string): string => {
+    const echo = echoes.find((value) => text.includes(value));
+    return echo === undefined ? redact(text) : text.split(echo).map(redactAround).join(echo);
+  };
+  return redactAround;
 }

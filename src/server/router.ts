@@ -2,14 +2,16 @@
 import { Hono } from 'hono';
 import { compress } from 'hono/compress';
 import { limitFailures, requireToken } from './access.ts';
+import { mountApi } from './api/mount-api.ts';
 import type { Connections } from './connections.ts';
 import type { Router, ServerContext } from './context.ts';
 import { mountDashboard } from './dashboard-files.ts';
 import { HttpError, toErrorResponse } from './errors.ts';
 import type { Limits } from './limits.ts';
-import { MOUNTS } from './mounts.ts';
+import { mountMetrics } from './metrics.ts';
 import { limitBody } from './request-body.ts';
 import type { Tokens } from './tokens.ts';
+import { mountWebhook } from './webhook.ts';
 
 export interface RouterOptions {
   readonly tokens: Tokens;
@@ -45,3 +47,6 @@ export function createRouter(context: ServerContext, options: RouterOptions): Ro
   mountDashboard(router, options.dashboardDirectory);
   return router;
 }
+
+/** Lists the routes. Below /api/ and for /metrics, the router first checks the token, role, origin and limits. */
+const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [mountMetrics, mountWebhook, mountApi];

@@ -5,8 +5,8 @@ import type { Clock } from '../../ports/clock.ts';
 import { redactor } from '../process/redact.ts';
 import { JsonValue } from './json-value.ts';
 import { RateLimit } from './rate-limit.ts';
-import { ResponseCache } from './response-cache.ts';
-import { type HttpResponse, sendRequest, type TransportOptions } from './transport.ts';
+import type { HttpResponse } from './transport.ts';
+import { sendRequest, type TransportOptions } from './transport.ts';
 
 export interface ApiOptions extends TransportOptions {
   readonly apiUrl: string;
@@ -160,4 +160,34 @@ function formatDetail(json: JsonValue): string {
     .join(': ');
   // Redact first, because a truncated secret would no longer be recognised.
   return detail === '' ? '' : ` (${toSafeLine(redactor.redact(detail).slice(0, MAX_DETAIL_LENGTH))})`;
+}
+
+const MAX_CHARACTERS = 16 * 1024 * 1024;
+const MAX_ENTRIES = 2_000;
+
+/** Keeps responses for conditional requests. GitHub does not count an unchanged response against the rate limit. */
+class ResponseCache {
+  /** The least recently stored response comes first. */
+  readonly #responses = new Map<string, HttpResponse>();
+  #characters = 0;
+
+  get(url: string): HttpResponse | undefined {
+    return this.#responses.get(url);
+  }
+
+  set(url: string, response: HttpResponse): void {
+    this.delete(url);
+    if (response.headers.etag === undefined) return;
+    this.#responses.set(url, response);
+    this.#characters += response.text.length;
+    for (const oldest of this.#responses.keys()) {
+      if (this.#characters <= MAX_CHARACTERS && this.#responses.size <= MAX_ENTRIES) break;
+      this.delete(oldest);
+    }
+  }
+
+  delete(url: string): void {
+    this.#characters -= this.#responses.get(url)?.text.length ?? 0;
+    this.#responses.delete(url);
+  }
 }

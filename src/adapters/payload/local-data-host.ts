@@ -1,14 +1,26 @@
 // The data host of an engine that shares this process's file system.
 import type { Stats } from 'node:fs';
-import { access, constants, lstat, mkdir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
+import {
+  access,
+  constants,
+  lstat,
+  mkdir,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  statfs,
+} from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
+import type { Disk } from '../../ports/payloads.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import { fsyncDirectory } from '../files/fsync-directory.ts';
 import { cleanEnvironment, type Programs } from '../process/run.ts';
 import { type DataHost, type PathFacts, parseMountPoints } from './data-host.ts';
-import { inspectDisk } from './disk-space.ts';
 import { findEngineDataRoot } from './engine-data-root.ts';
 
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
@@ -91,4 +103,16 @@ export function openLocalDataHost(
 function toPathFacts(stats: Stats): PathFacts {
   const kind = stats.isDirectory() ? 'directory' : stats.isFile() ? 'file' : stats.isSymbolicLink() ? 'link' : 'other';
   return { kind, uid: stats.uid, gid: stats.gid, mode: stats.mode & 0o7777, sizeBytes: stats.size };
+}
+
+/** Inspects the file system of `folder` or of its nearest existing parent. Returns null if it is not accessible. */
+async function inspectDisk(folder: string): Promise<Disk | null> {
+  for (let path = folder; ; path = dirname(path))
+    try {
+      const { dev } = await stat(path);
+      const { bavail, bsize } = await statfs(path);
+      return { id: String(dev), path, freeBytes: bavail * bsize };
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) return null;
+    }
 }

@@ -1,5 +1,4 @@
 // Selects the stacks that a manual run deploys, and those that it leaves held or waiting.
-
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { Outcome } from '../../core/status/outcome.ts';

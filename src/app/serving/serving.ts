@@ -1,13 +1,17 @@
 // The service that the HTTP API needs besides those of the CLI.
+
+import { FLEET } from '../../controller/fleet-status.ts';
+import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
+import type { Call } from '../call.ts';
+import { type ReconcileInput, type ReconcileNowResult, waitUntilReady } from '../deployments/reconcile.ts';
 import { expose } from '../expose.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
 import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
 import { SummaryCache } from './summary-cache.ts';
-import { waitUntilReadyAtLastFetch } from './wait-until-ready.ts';
 
 export type { EventDelivery };
 
@@ -33,4 +37,15 @@ export function createServingService(ctx: OperationContext) {
       for await (const delivery of subscribeToEvents(deps, { afterSeq }, signal)) yield redact(delivery);
     },
   };
+}
+
+/** Throws if the controller's last fetch failed: the stacks would otherwise count as Ready at an old commit. */
+function waitUntilReadyAtLastFetch(
+  ctx: OperationContext,
+  input: Omit<ReconcileInput, 'wait'>,
+  call: Call,
+): Promise<ReconcileNowResult> {
+  const outage = ctx.deps.store.conditions(FLEET).find(({ reason }) => reason === 'SourceUnreachable');
+  if (outage) throw new Fault('GIT_UNREACHABLE', outage.message);
+  return waitUntilReady(ctx, { ...input, wait: true }, call);
 }

@@ -4,8 +4,8 @@ import { Fault } from '../../core/fault.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Envelope, Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
-import { emitAuditEvent, readSecretValue, requireVault, type SecretName } from './access.ts';
-import { parseExport, type VaultExport } from './export-format.ts';
+import type { SecretName } from './access.ts';
+import { emitAuditEvent, readSecretValue, requireVault } from './access.ts';
 import type { SecretValue } from './secrets.ts';
 
 export interface VaultExportResult {
@@ -109,4 +109,31 @@ async function storeSecrets(
 function requireEnvelope({ deps: { envelope } }: OperationContext): Envelope {
   if (!envelope) throw new Fault('VAULT_UNREACHABLE', 'no age key is configured');
   return envelope;
+}
+
+/** The plaintext of an export, before it is encrypted with age. */
+interface VaultExport {
+  readonly windlass: 'vault';
+  readonly version: 1;
+  readonly exportedAtMs: number;
+  readonly secrets: readonly (SecretName & { readonly value: string })[];
+}
+
+/** Throws SECRET_REFUSED for anything but a valid export. The error never quotes the input. */
+function parseExport(text: string): VaultExport['secrets'] {
+  let parsed: Partial<VaultExport> | null = null;
+  try {
+    parsed = JSON.parse(text) as Partial<VaultExport> | null;
+  } catch {
+    // The check below rejects invalid JSON, without the parser's message, which could quote a secret.
+  }
+  const { secrets } = parsed ?? {};
+  const isValidSecret = (secret: Partial<VaultExport['secrets'][number]> | null): boolean =>
+    typeof secret?.key === 'string' &&
+    typeof secret.scope === 'string' &&
+    typeof secret.value === 'string' &&
+    secret.value !== '';
+  if (parsed?.windlass !== 'vault' || parsed.version !== 1 || !Array.isArray(secrets) || !secrets.every(isValidSecret))
+    throw new Fault('SECRET_REFUSED', 'the file was not created by `windlass vault export`');
+  return secrets;
 }

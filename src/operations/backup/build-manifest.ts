@@ -1,6 +1,9 @@
 // Builds a backup's manifest and stores the encrypted secrets that it references.
 
-import { MANIFEST_VERSION, type Manifest, type ManifestVar, UNPACKED_VERSION } from '../../core/archive/manifest.ts';
+import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
+import { toDataKey } from '../../core/archive/lost-data.ts';
+import type { Manifest } from '../../core/archive/manifest.ts';
+import { MANIFEST_VERSION, type ManifestVar, UNPACKED_VERSION } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -19,8 +22,8 @@ import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { BlobWriter } from './blob-writer.ts';
+import { getNodePaths } from './capture/host-roots.ts';
 import type { CapturePlan } from './capture/plan-capture.ts';
-import { describeDataOrigin } from './data-origin.ts';
 import type { StoredProject } from './store-project.ts';
 
 const MAX_FILE_BYTES = 50 * 1024 * 1024;
@@ -202,4 +205,39 @@ async function sealVaultValues(
   const recipients = [...new Set([await envelope.recipient(), ...(archives?.recipients ?? [])])].sort();
   const sealed = await put(Buffer.from(await envelope.seal(recipients, JSON.stringify(values))));
   return { keys: values.map(({ scope, key }) => ({ scope, key })), sealed, recipients };
+}
+
+/**
+ * Lets retention tell new storage from that of earlier backups. `hasDumps` is set if a volume that is not captured holds
+ * the data that the dumps were made from.
+ */
+async function describeDataOrigin(
+  { hostFiles, state }: Dependencies,
+  stack: string,
+  { captured, volumes }: CapturePlan,
+  hasDumps: boolean,
+): Promise<Pick<Manifest, 'dataCreatedAt' | 'restoredFrom'>> {
+  const createdAt = new Map<string, string>();
+  for (const { key, external, facts } of volumes) {
+    const isCaptured = captured.some(({ identity }) => identity.kind === 'volume' && identity.name === key);
+    if (facts?.createdAt && (isCaptured || (hasDumps && !external && !isTmpfsVolume(facts))))
+      createdAt.set(toDataKey({ kind: 'volume', name: key }), facts.createdAt);
+  }
+  // Services replace single files in normal operation, and anonymous volumes go with their containers.
+  for (const { identity, source } of captured) {
+    if (source.kind !== 'folder' || identity.file !== undefined) continue;
+    // A folder that only a helper container can read is still compared by its size.
+    const info = await (await getNodePaths({ hostFiles })).inspect(source.path).catch(() => null);
+    if (info?.createdAtMs !== undefined) createdAt.set(toDataKey(identity), new Date(info.createdAtMs).toISOString());
+  }
+  const [restore] = state.request.restores
+    .list()
+    .filter(({ plan, phase }) => plan.target === stack && phase === 'done')
+    .toSorted((a, b) => b.endedAtMs - a.endedAtMs);
+  // Storage that was created after the restore does not hold the restored data.
+  const isRestored = restore && [...createdAt.values()].every((time) => Date.parse(time) <= restore.endedAtMs);
+  return {
+    dataCreatedAt: Object.fromEntries(createdAt),
+    ...(isRestored ? { restoredFrom: restore.plan.archive } : {}),
+  };
 }

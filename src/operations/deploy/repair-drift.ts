@@ -1,6 +1,5 @@
 // Applies selected changes of a diff, for a stack that cannot be healed as a whole. Unlike a deploy, it runs no hooks
 // and leaves the project files, the applied record and the stored attempt as they are.
-
 import { Fault } from '../../core/fault.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import type { OperationContext } from '../context.ts';

@@ -4,17 +4,23 @@ import { Fault } from '../../core/fault.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
-import type { Model } from '../../core/state/desired.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
+import { findService, listLiveTasks } from '../../core/swarm/stack-objects.ts';
 import type { HookDeps } from '../../hooks/run.ts';
+import type { ClusterKey } from '../../refs/cluster.ts';
 import { createClusterResolver } from '../../refs/cluster.ts';
 import { createDnsResolver } from '../../refs/dns.ts';
+import type { Facts } from '../../refs/facts.ts';
 import { resolveHookRef } from '../../refs/hook.ts';
 import { createNodeResolver } from '../../refs/node.ts';
 import { createRefs } from '../../refs/registry.ts';
 import { createStackResolver as stackRefs } from '../../refs/stack.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
+import type { Dependencies } from '../dependencies.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
 import { getNodeFacts } from '../nodes/node-facts.ts';
 import { listNodesInUse } from '../nodes/nodes-in-use.ts';
@@ -22,9 +28,7 @@ import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
-import { assertReachesNode } from './loopback-url.ts';
 import { createRuntimePorts } from './runtime-ports.ts';
-import { findTaskContainer, readClusterFacts } from './swarm-refs.ts';
 import { isOneShot } from './validate-references.ts';
 
 /**
@@ -186,4 +190,44 @@ export function createHookDeps(
     }),
     ...(note ? { note } : {}),
   };
+}
+
+const LOOPBACK = /^(?:localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
+
+/** The controller sends the request, so one for the stack's own port on loopback would reach whatever has that port here. */
+export async function assertReachesNode(
+  deps: Dependencies,
+  { stack, services }: Desired,
+  address: string,
+): Promise<void> {
+  const node = getNodeName(stack);
+  const url = URL.parse(address);
+  if (node === LOCAL_NODE || !url || !LOOPBACK.test(url.hostname)) return;
+  const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
+  const isOwnPort = services.some(({ ports }) => ports.some(({ published }) => published === port));
+  if (isOwnPort && !(await deps.sharesFileSystem()))
+    throw new Fault(
+      'HOOK_FAILED',
+      `${url.host} is on the controller's host, but the stack publishes port ${port} on node ${node}; use the node's address, or an \`exec\` action`,
+    );
+}
+
+/** Reads the values of `ref+cluster://` and `ref+stack://` from a live Swarm. */
+function readClusterFacts({ nodes }: ObservedSwarm): Facts<ClusterKey> {
+  const leader = nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader);
+  // A leader may report 0.0.0.0 as its node address, but its manager address is the advertised one.
+  const advertised = leader?.ManagerStatus?.Addr?.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+  return {
+    'node-count': nodes.filter(({ Status }) => Status.State === 'ready').length,
+    'leader-ip': advertised ?? leader?.Status.Addr ?? null,
+  };
+}
+
+/** Returns the container of the service's first running task, or null if none is running. */
+function findTaskContainer(swarm: ObservedSwarm, project: string, key: string): string | null {
+  const service = findService(swarm, project, key);
+  const [first] = (service ? listLiveTasks(swarm, service) : [])
+    .filter(({ Status }) => Status.State === 'running')
+    .sort((left, right) => (left.Slot ?? 0) - (right.Slot ?? 0));
+  return first?.Status.ContainerStatus?.ContainerID ?? null;
 }

@@ -1,5 +1,4 @@
 // Takes a stack out of the inventory without touching its node, which the settings no longer have.
-
 import type { Applied } from '../../core/state/applied.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';

@@ -1,6 +1,5 @@
 // Records the operator's choice between a service's version of a file and git's. The next deploy carries it out, so
 // a file of a new revision never reaches a service ahead of that revision's checks and hooks.
-
 import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../core/fault.ts';
 import { isUpToDate, recordChoice, type Side } from '../../core/state/file-record.ts';

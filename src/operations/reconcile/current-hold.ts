@@ -1,5 +1,4 @@
 // Finds the hold that blocks a stack's deploy: a stored or declared hold, an unfinished restore or a pending one.
-
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RestoreRecord } from '../../state/records/restore.ts';

@@ -1,6 +1,5 @@
 // Keeps new stacks from being deployed empty while their approved restore is pending, or after it failed or was
 // cancelled.
-
 import { asFault } from '../../core/fault.ts';
 import { isClaimed } from '../../core/request/lifecycle.ts';
 import { listRequestTargets } from '../../core/spec/kinds/request.ts';

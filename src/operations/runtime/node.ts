@@ -1,12 +1,14 @@
 // A node: one Docker engine with its ports, its shared observer and its runtimes.
 import { Fault } from '../../core/fault.ts';
-import { DEFAULT_RUNTIME, type RuntimeKind } from '../../core/state/placement.ts';
+import type { RuntimeKind } from '../../core/state/placement.ts';
+import { DEFAULT_RUNTIME } from '../../core/state/placement.ts';
 import type { NodePorts } from '../../ports/node.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listSwarmStacks } from '../nodes/cluster-identity.ts';
 import { EngineObserver } from '../nodes/engine-observer.ts';
-import { RUNTIMES } from './registry.ts';
+import { ComposeRuntime } from './compose/compose-runtime.ts';
 import type { StackRuntime } from './stack-runtime.ts';
-import { createSwarmUsageCheck } from './swarm-usage.ts';
+import { SwarmRuntime } from './swarm/swarm-runtime.ts';
 
 export interface Node extends NodePorts {
   readonly name: string;
@@ -34,3 +36,25 @@ const createUnsupportedRuntimeFault = (runtime: string): Fault =>
     `the stack was deployed with \`runtime: ${runtime}\`, which this version does not support: use the Windlass version that deployed it`,
     { data: { runtime } },
   );
+
+type RuntimeClass = new (deps: Dependencies, observer: EngineObserver) => StackRuntime;
+
+/** The supported runtimes. To add one, implement StackRuntime in its own folder and list it here. */
+const RUNTIMES: ReadonlyMap<RuntimeKind, RuntimeClass> = new Map<RuntimeKind, RuntimeClass>([
+  ['compose', ComposeRuntime],
+  ['swarm', SwarmRuntime],
+]);
+
+/** Tells whether a node has a Swarm stack, so that the other nodes are never asked for their cluster. */
+function createSwarmUsageCheck(
+  node: string,
+  deps: Pick<Dependencies, 'store' | 'state'>,
+  isDeclared: () => boolean,
+): () => boolean {
+  // A stack is declared before it is deployed, so the inventory of a node without one is read only once.
+  let mayBeDeployed = true;
+  return () => {
+    mayBeDeployed = isDeclared() || (mayBeDeployed && listSwarmStacks(deps, node).length > 0);
+    return mayBeDeployed;
+  };
+}

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { ContainerJob } from '../../core/hook/job.ts';
 import { parseJobMount } from '../../core/hook/mount.ts';
+import { digestContent } from '../../core/render/content-digests.ts';
 import {
   type DecryptedBind,
   type DecryptedMounts,
@@ -9,14 +10,13 @@ import {
   unescapeDollars,
   withDecryptedMounts,
 } from '../../core/render/mounts/decrypted-mounts.ts';
-import type { DecryptedFile } from '../../core/state/desired.ts';
+import type { DecryptedFile, DesiredService } from '../../core/state/desired.ts';
 import { locateBindSource } from '../../core/state/relative-bind.ts';
 import { listContainerJobs } from '../mounted-files/stack-mounts.ts';
 import { type Declaration, renderDeclaration } from '../resolve/declaration.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { getProjectDir, pathWithin } from '../stack-paths.ts';
 import { decryptOrBlock } from './decrypt.ts';
-import { findDeployedCiphertext } from './deployed-ciphertext.ts';
 import { findEncrypted, type MountedCiphertext, needsDecryption } from './find-encrypted.ts';
 import { digestCiphertext, getDecryptedDir } from './plaintext.ts';
 
@@ -179,4 +179,26 @@ class MountPlanner {
     const place = { file: name, line: 0, column: 0 };
     this.#resolution.block({ code: 'FILE_ENCRYPTED', summary: `${name} ${problem}`, help, place });
   }
+}
+
+/**
+ * A service that already runs with encrypted mounts may decrypt for itself, and an upgrade must not recreate it. Returns one
+ * such file, or null if there is none or the mounted content changed.
+ */
+async function findDeployedCiphertext(
+  resolution: Resolution,
+  service: DesiredService,
+): Promise<MountedCiphertext | null> {
+  const { deps, stack, treeDir } = resolution;
+  const decrypted = deps.store.applied(stack.name)?.desired.decrypted ?? [];
+  if (service.mounts.some(({ source }) => decrypted.some(({ path }) => path === source.replaceAll('$$', '$'))))
+    return null;
+  let found: MountedCiphertext | null = null;
+  for (const { source, digest } of service.mounts) {
+    const current = digestContent({ treeDir, files: stack.files, salt: '' }, source);
+    const file = current === null ? undefined : (await findEncrypted(resolution, source)).find(needsDecryption);
+    if (file && current !== digest) return null;
+    found ??= file ?? null;
+  }
+  return found;
 }

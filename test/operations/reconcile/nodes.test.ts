@@ -1,6 +1,6 @@
 // The commands act on each stack's own node, and one node's failure does not affect the others.
 import { describe, expect, it } from 'vitest';
-import { assertReachesNode } from '../../../src/operations/hooks/loopback-url.ts';
+import { assertReachesNode } from '../../../src/operations/hooks/hook-dependencies.ts';
 import { previewMerge } from '../../../src/operations/preview/preview-merge.ts';
 import { deployFleet as deployPreviewFleet } from '../preview/preview-fixture.ts';
 import { compose, deployNodes, listIds, stack, WITH_VOLUME } from './node-fleet.ts';

@@ -1,6 +1,6 @@
 // An error that quotes the request must not show whether the quoted value is a secret.
 import { expect, it } from 'vitest';
-import { spareEchoes } from '../../../src/server/echoes.ts';
+import { spareEchoes } from '../../../src/server/errors.ts';
 import { serveFleet } from './served-fleet.ts';
 
 it('answers a right guess of a secret like a wrong one', async () => {

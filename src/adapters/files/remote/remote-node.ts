@@ -3,8 +3,7 @@ import { join, resolve } from 'node:path';
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import type { HelperContainers } from '../../docker/helper/helper-containers.ts';
 import { asFilesFault } from '../files-fault.ts';
-import { MetadataSnapshot } from './metadata-snapshot.ts';
-import { NodeReader } from './node-reader.ts';
+import { type Lstat, listPathChain, NodeReader, type NodeStats } from './node-reader.ts';
 import { NodeWriter } from './node-writer.ts';
 import { ReadSession } from './read-session.ts';
 
@@ -59,5 +58,52 @@ export class RemoteNode {
 
   close(): Promise<void> {
     return this.#session.close();
+  }
+}
+
+const MAX_AGE_MS = 5_000;
+const MAX_EXTRA_PATHS = 100_000;
+
+/**
+ * The metadata of all tracked files of a node, read in one call, so that a pass costs the same for any number of
+ * stacks.
+ */
+class MetadataSnapshot {
+  readonly #lstat: Lstat;
+  readonly #listTracked: () => readonly string[];
+  /** Other paths that were asked for. The next snapshot includes them. */
+  readonly #extra = new Set<string>();
+  #current: { readonly entries: Map<string, Promise<NodeStats | null>>; readonly expiresAtMs: number } | null = null;
+
+  constructor(lstat: Lstat, listTracked: () => readonly string[]) {
+    this.#lstat = lstat;
+    this.#listTracked = listTracked;
+  }
+
+  /** The result may be some seconds old. Confirm a difference with a new read before acting on it. */
+  readonly lstat: Lstat = (path) => {
+    if (this.#current === null || performance.now() > this.#current.expiresAtMs) {
+      const paths = new Set([...this.#listTracked().flatMap(listPathChain), ...this.#extra]);
+      const entries = new Map([...paths].map((entry) => [entry, this.#read(entry)]));
+      this.#current = { entries, expiresAtMs: performance.now() + MAX_AGE_MS };
+    }
+    const { entries } = this.#current;
+    if (!entries.has(path)) {
+      if (this.#extra.size >= MAX_EXTRA_PATHS) this.#extra.clear();
+      this.#extra.add(path);
+      entries.set(path, this.#read(path));
+    }
+    return entries.get(path)!;
+  };
+
+  discard(): void {
+    this.#current = null;
+  }
+
+  #read(path: string): Promise<NodeStats | null> {
+    const stats = this.#lstat(path);
+    // No caller may ever ask for this entry.
+    stats.catch(() => {});
+    return stats;
   }
 }

@@ -1,5 +1,5 @@
 // Fetches into the mirror with the git client, which streams packs to disk and checks them, and keeps the packs compact.
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type { Clock } from '../../../ports/clock.ts';
@@ -15,7 +15,6 @@ import {
 import { FETCHED_REF, type Mirror, TAG_REFS } from '../mirror.ts';
 import { isOid } from '../objects/object-reader.ts';
 import { removeLooseRef, replaceFile, writeRef } from '../ref-files.ts';
-import { type PackWatch, watchPacks } from './pack-watch.ts';
 import type { Remote } from './remote.ts';
 
 const TAG_REFSPEC = `+refs/tags/windlass/*:${TAG_REFS}*`;
@@ -165,4 +164,47 @@ export class ClientFetcher {
         this.#isGcRunning = false;
       });
   }
+}
+
+const POLL_MS = 100;
+
+interface PackWatch {
+  /** Returns the number of bytes received since the watch started. */
+  sizeBytes(): Promise<number>;
+  /** Deletes the packs received since the watch started. */
+  discard(): Promise<void>;
+  /** Returns the total number of packs in the mirror. */
+  count(): Promise<number>;
+  stop(): void;
+}
+
+/** Git has no download limit of its own. Calls `onLimitExceeded` once when more than `maxBytes` have been received. */
+async function watchPacks(mirrorDir: string, maxBytes: number, onLimitExceeded: () => void): Promise<PackWatch> {
+  const folder = join(mirrorDir, 'objects', 'pack');
+  const before = new Set(await readdir(folder).catch(() => []));
+  const listNewFiles = async (): Promise<readonly string[]> =>
+    (await readdir(folder).catch(() => [])).filter((name) => !before.has(name));
+  const sizeBytes = async (): Promise<number> => {
+    let sum = 0;
+    for (const name of await listNewFiles()) {
+      if (!/^tmp_pack|\.pack$|\.temp$/.test(name)) continue;
+      sum += (await stat(join(folder, name)).catch(() => null))?.size ?? 0;
+    }
+    return sum;
+  };
+  const timer = setInterval(() => {
+    void sizeBytes().then((size) => {
+      if (size <= maxBytes) return;
+      clearInterval(timer);
+      onLimitExceeded();
+    });
+  }, POLL_MS).unref();
+  return {
+    sizeBytes,
+    discard: async () => {
+      for (const name of await listNewFiles()) await rm(join(folder, name), { force: true });
+    },
+    count: async () => (await readdir(folder).catch(() => [])).filter((name) => name.endsWith('.pack')).length,
+    stop: () => clearInterval(timer),
+  };
 }

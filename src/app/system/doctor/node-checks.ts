@@ -1,12 +1,13 @@
 // Checks the engine of each node in use. The nodes are contacted in parallel, so those that are down delay it only once.
 
+import { plural } from '../../../core/plural.ts';
 import { describeUnencrypted } from '../../../core/spec/unencrypted-node.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
+import { getHostname } from '../../../core/swarm/service-report.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { listNodesInUse } from '../../../operations/nodes/nodes-in-use.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
 import { type CheckResult, toFailedCheck } from './check-result.ts';
-import { checkSwarm } from './swarm-check.ts';
 
 export async function checkNodes(ctx: OperationContext, signal: AbortSignal): Promise<readonly CheckResult[]> {
   // The fleet shows whether `local` and a Swarm are needed. The `source` check reports an unreadable one.
@@ -27,6 +28,23 @@ async function checkNode(ctx: OperationContext, node: string, signal: AbortSigna
     if (!ctx.deps.nodeConnections?.get(node)?.isUnencrypted) return { check, ok: true, says, help: '' };
     const help = `use an ssh:// address, or set nodes.${node}.tlsDirectory`;
     return { check, ok: true, warning: true, says: `${says}; ${describeUnencrypted(node)}`, help };
+  } catch (error) {
+    return toFailedCheck(check, error, '');
+  }
+}
+
+/** A node that is down is only a warning, because Swarm reschedules its tasks. */
+async function checkSwarm(ctx: OperationContext, check: string): Promise<CheckResult> {
+  try {
+    const swarm = await ctx.observer.observeSwarm();
+    const managers = swarm.nodes.filter(({ Spec }) => Spec.Role === 'manager');
+    const down = swarm.nodes
+      .filter(({ Status, ManagerStatus }) => Status.State !== 'ready' || ManagerStatus?.Reachability === 'unreachable')
+      .map(({ ID }) => getHostname(swarm, ID));
+    const says = `${plural(swarm.nodes.length, 'node')}, ${plural(managers.length, 'manager')}`;
+    if (down.length === 0) return { check, ok: true, says, help: '' };
+    const help = 'bring those nodes back, or remove them with `docker node rm`';
+    return { check, ok: true, warning: true, says: `${says}; down: ${down.join(', ')}`, help };
   } catch (error) {
     return toFailedCheck(check, error, '');
   }
