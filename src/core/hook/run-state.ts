@@ -19,6 +19,8 @@ export interface HookRun {
   /** The digest of the desired state. */
   readonly digest: string;
   readonly attempt: number;
+  /** Differs for each start, so that only a resumed run finds its job containers. Records from older versions lack it. */
+  readonly instance?: string;
 }
 
 export type ActionResult = 'done' | 'halted' | 'failed' | 'cancelled' | 'skipped';
@@ -122,7 +124,7 @@ export function actionKey(run: Pick<HookRun, 'stack' | 'phase'>, action: HookAct
 /** Builds a container name that is unique to the controller, run, action and attempt. */
 export function jobContainerName(run: HookRun, action: HookAction, attempt: number): string {
   const name = action.kind === 'job' ? action.job.name : action.kind;
-  const identity = [runKey(run), action.id, attempt, ...(run.home === undefined ? [] : [run.home])];
+  const identity = [runKey(run), action.id, attempt, ...[run.home, run.instance].filter((part) => part !== undefined)];
   const digest = hashJson(identity).slice(0, 12);
   return `${run.project}-${run.phase}-${name}-${digest}`.replace(/[^A-Za-z0-9_.-]/g, '-').slice(0, 200);
 }

@@ -47,6 +47,7 @@ export async function runPhase(
       project: resolved.desired.project,
       home: getStacksDir(ctx.deps.settings.stateDir),
       digest: resolved.desired.digest,
+      instance: ctx.deps.clock.id(),
       ...identity,
     },
     revision: snapshot.revision.commit,

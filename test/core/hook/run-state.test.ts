@@ -23,6 +23,7 @@ describe('the name of a job container', () => {
 
   it.each<[string, Partial<HookRun>]>([
     ['attempt', { attempt: 2 }],
+    ['start of the same attempt', { instance: 'later' }],
     ['desired state', { digest: 'e' }],
     ['operation', { operation: 'update' }],
     ['controller, for a project of the same name on the same engine', { home: '/other/stacks' }],

@@ -65,6 +65,21 @@ describe('the phases of an operation', () => {
     expect(record.hooks?.map((hook) => hook.phase)).toEqual(['pre_uninstall', 'post_uninstall']);
   });
 
+  it('run their jobs again when the same version is deployed after a rollback', async () => {
+    const sim = open();
+    const hooks = '  pre_update: [{ job: say }]\n';
+    const first = sim.source.push(files(hooks));
+    await applySuccessfully(sim);
+    sim.source.push(files(hooks, 'echo first', 'windlass-test/web:1'));
+    await applySuccessfully(sim);
+    await recordManualRollback(sim.ctx, 'shop', await sim.ctx.reader.read(await sim.source.fetch()), first);
+    await applySuccessfully(sim);
+    sim.deps.state.stack.rollbacks.delete('shop');
+    sim.source.push(files(hooks, 'echo second', 'windlass-test/web:1'));
+    await applySuccessfully(sim);
+    expect(latestRun(sim).hooks).toMatchObject([{ phase: 'pre_update', actions: [{ tail: ['second'] }] }]);
+  });
+
   it('changing only the hooks deploys nothing, and an uninstall runs the new hooks', async () => {
     const sim = open();
     sim.source.push(files('  post_install: [{ job: say }]\n'));
