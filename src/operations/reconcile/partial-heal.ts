@@ -1,6 +1,8 @@
 // Plans the heals that cover only part of a stack: after a failed deploy, and while some of its containers are
 // deliberately stopped. Each result is an evaluation whose diff is reduced to the changes to apply.
 
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { listLeavingWriters } from '../../core/diff/leaving-writers.ts';
 import { isOneShot, replacesContainer, selectSafeRepairs } from '../../core/diff/safe-repairs.ts';
 import { selectDeployPhases } from '../../core/hook/select-phases.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
@@ -29,11 +31,17 @@ export function planPartialHeal(
     const isAppliedImage = pin !== undefined && findPinnedImage(index, pin) !== undefined;
     return isAppliedImage && (service.mounts.length === 0 || areFilesWritten(ctx.deps, stack));
   };
+  // A partial heal stops nothing, so it must not bring a service back beside the one that has taken over its data.
+  const replaced = new Set(diff.changes.filter(replacesContainer).map(({ id }) => id));
+  const containers = listProjectContainers(index, resolved.desired.project);
+  const superseded = resolved.desired.services
+    .filter((service) => listLeavingWriters(resolved.desired, containers, service).some(({ id }) => replaced.has(id)))
+    .map(({ name }) => name);
   const changes = selectSafeRepairs({
     desired: resolved.desired,
     applied,
     changes: diff.changes,
-    excluded,
+    excluded: new Set([...excluded, ...superseded]),
     mayCreate: (service) => mayCreate(service) && hasInputs(service),
   });
   return { ...evaluated, diff: { ...diff, changes } };

@@ -8,7 +8,7 @@ import { readUpdateConfig } from '../../../core/diff/update-config.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import { createAndStart } from './compose-up.ts';
 import type { ConvergeRun } from './converge-run.ts';
-import { removeContainers, splitRemovals } from './removals.ts';
+import { removeContainers, splitRemovals, stopPredecessors } from './removals.ts';
 import { removeUnusedNetworks, repairInPlace } from './repairs.ts';
 import { rollOut } from './rollout.ts';
 import { clearOwnersOfMissingVolumes } from './volume-owners.ts';
@@ -29,6 +29,7 @@ export async function converge(run: ConvergeRun): Promise<void> {
     );
     await waitForDependencies(run, changes, started);
     if (stage === stages.at(-1)) await removeContainers(run, removals.orphans);
+    await stopPredecessors(run, stage);
     await convergeStage(run, stage, changes);
     for (const change of changes.filter(startsContainer)) started.add(change.service);
   }

@@ -1,7 +1,12 @@
 // Decides when the containers that a diff removes are removed, and removes them.
+
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
-import { holdsPortOf, listAwaitedOneShots, type Stage } from '../../../core/diff/stages.ts';
+import { listLeavingWriters } from '../../../core/diff/leaving-writers.ts';
+import { isOneShot } from '../../../core/diff/safe-repairs.ts';
+import { holdsPortOf, listAwaitedOneShots, type Stage, startsContainer } from '../../../core/diff/stages.ts';
+import type { DesiredService } from '../../../core/state/desired.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { retireContainers } from './retire.ts';
 
@@ -18,10 +23,12 @@ export function splitRemovals(run: ConvergeRun, stages: readonly Stage[]): Remov
   const early = stages
     .slice(0, stages.findLastIndex((stage) => stage.migrations.length > 0) + 1)
     .flatMap((stage) => [...stage.services].map((name) => run.getService(name)));
+  const leaving = listPredecessors(run, early);
   const canWait = (change: Change): boolean => {
     const container = run.containers.find(({ id }) => id === change.id);
     if (change.cause !== 'service-removed' || !container || !applied || early.length === 0) return false;
     return (
+      !leaving.includes(container) &&
       listAwaitedOneShots(applied.desired, change.service).length > 0 &&
       !early.some((service) => holdsPortOf(container, service)) &&
       !container.networks.some(({ name }) => run.recreatedNetworks.has(name))
@@ -29,6 +36,26 @@ export function splitRemovals(run: ConvergeRun, stages: readonly Stage[]): Remov
   };
   const removals = diff.changes.filter(({ repair, cause }) => repair === 'remove' && cause !== 'scaled-down');
   return { first: removals.filter((change) => !canWait(change)), orphans: removals.filter(canWait) };
+}
+
+/** A migration runs beside the old version by design, so only servers take data over. */
+function listPredecessors(run: ConvergeRun, services: readonly DesiredService[]): readonly ObservedContainer[] {
+  const awaited = run.desired.services.flatMap(({ name }) => listAwaitedOneShots(run.desired, name));
+  return services
+    .filter((service) => !isOneShot(run.evaluated.applied, service) && !awaited.includes(service.name))
+    .filter(({ name }) => run.changes.some((change) => change.service === name && startsContainer(change)))
+    .flatMap((service) => listLeavingWriters(run.desired, run.containers, service));
+}
+
+/** Stops the containers that are replaced later, and hand their data over to a service of this stage. */
+export async function stopPredecessors(run: ConvergeRun, stage: Stage): Promise<void> {
+  const replaced = run.listContainersOf(run.changes.filter(({ repair }) => repair === 'recreate'));
+  const services = [...stage.services].map((name) => run.getService(name));
+  for (const container of new Set(listPredecessors(run, services))) {
+    if (!replaced.includes(container)) continue;
+    run.note(`stopping ${container.service}, which hands its data over`);
+    await run.deps.engine.stop(container.id, run.signal);
+  }
 }
 
 /** Only Compose can run `pre_stop` hooks. When scaling down, it removes the containers with the highest numbers. */

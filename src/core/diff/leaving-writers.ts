@@ -1,0 +1,39 @@
+// Finds the containers that write to a service's data although the desired state does not share it with them.
+import { isWithin } from '../paths.ts';
+import { listServiceMounts } from '../state/bind-mounts.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { RUNNING } from './containers.ts';
+
+type Mount = ObservedContainer['mounts'][number];
+
+const usesStorage = (service: DesiredService, { kind, name, source }: Mount): boolean =>
+  kind === 'volume'
+    ? service.volumes.includes(name)
+    : kind === 'bind' &&
+      listServiceMounts(service).some(
+        (own) => own.source !== null && (isWithin(own.source, source) || isWithin(source, own.source)),
+      );
+
+/** These must stop before `service` starts: their service was renamed or removed, or has handed its data over. */
+export function listLeavingWriters(
+  desired: Desired,
+  containers: readonly ObservedContainer[],
+  service: DesiredService,
+): readonly ObservedContainer[] {
+  const active = containers.filter(({ state, oneOff }) => RUNNING.has(state) && !oneOff);
+  const open = active.filter((container) => container.service === service.name).flatMap(({ mounts }) => mounts);
+  return active.filter((container) => {
+    const parents = desired.services.find(({ name }) => name === container.service)?.parents ?? [];
+    // `volumes_from` gives a service the mounts of its parents.
+    const declared = desired.services.filter(({ name }) => name === container.service || parents.includes(name));
+    // A service that has the data open already was sharing it, and takes nothing over.
+    return container.mounts.some(
+      (mount) =>
+        !mount.isReadOnly &&
+        usesStorage(service, mount) &&
+        !declared.some((other) => usesStorage(other, mount)) &&
+        !open.some(({ name, source }) => name === mount.name && source === mount.source),
+    );
+  });
+}
