@@ -67,6 +67,13 @@ it('the install commands name the tarball of this version', () => {
   for (const page of ['README.md', 'docs/install.md']) expect(read(page), page).toContain(`windlass-${version}.tgz`);
 });
 
+it('the commands that install from a URL have the flags that npm 12 requires', () => {
+  const commands = PAGES.flatMap((page) => read(page).match(/npm install --global .*/g) ?? []);
+  const fromUrl = commands.filter((command) => !command.includes('.tgz'));
+  expect(fromUrl.length).toBeGreaterThan(3);
+  expect(fromUrl.filter((command) => !command.includes('--allow-git=root --allow-remote=root'))).toEqual([]);
+});
+
 describe('YAML examples', () => {
   const YAML_BLOCK = /^( *)```yaml\n([\s\S]*?)^ *```/gm;
   const YAML_HEREDOC = /^()(?:\$ )?cat >>? ?\S+\.ya?ml <<'EOF'\n([\s\S]*?)^EOF$/gm;

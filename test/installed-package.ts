@@ -15,6 +15,8 @@ export const userEnvironment: NodeJS.ProcessEnv = {
       ([name]) => !/^(npm_(?!config_)|npm_config_(\w+_)?prefix$|NODE_ENV$)/.test(name),
     ),
   ),
+  // npm 12 refuses git URLs by default. This makes npm 11 do the same.
+  npm_config_allow_git: 'none',
   PATH: (process.env['PATH'] ?? '')
     .split(delimiter)
     .filter((directory) => !directory.endsWith('node_modules/.bin'))

@@ -1,6 +1,6 @@
 // Installs from a fresh clone in each supported way, with the host's own Node.js and npm.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,6 +9,8 @@ import { findServerProgram } from '../servers.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'wlt-install-'));
 const clone = join(scratch, 'clone');
+const manual = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
+const URL_FLAGS = /^npm install --global (.+) git\+/m.exec(manual)![1]!.split(' ');
 
 beforeAll(() => {
   copySources(clone);
@@ -32,7 +34,15 @@ describe('npm install', { timeout: 1_200_000 }, () => {
     const prefix = mkdtempSync(join(scratch, 'global-'));
     const tarball = (await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch)).trim().split('\n').at(-1)!;
     for (const source of [join(scratch, tarball), `git+file://${clone}`]) {
-      await runNpm(scratch, 'install', '--global', '--prefix', prefix, source);
+      await runNpm(
+        scratch,
+        'install',
+        '--global',
+        '--prefix',
+        prefix,
+        ...(source.startsWith('git+') ? URL_FLAGS : []),
+        source,
+      );
       expectWorkingCommand(join(prefix, 'bin/windlass'));
       for (const file of [
         'LICENSE',
@@ -47,7 +57,7 @@ describe('npm install', { timeout: 1_200_000 }, () => {
   it('installs a git URL into a project, which can import the plan engine', async () => {
     const project = mkdtempSync(join(scratch, 'project-'));
     writeFileSync(join(project, 'package.json'), '{}');
-    await runNpm(project, 'install', `git+file://${clone}`);
+    await runNpm(project, 'install', ...URL_FLAGS, `git+file://${clone}`);
     expectWorkingCommand(join(project, 'node_modules/.bin/windlass'));
     const script = "console.log(Object.keys(await import('windlass/dist/engine/plan.js')).join())";
     const exported = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: project });
