@@ -6,7 +6,7 @@ import { describeEngine, getEngineAddress } from './api/endpoint.ts';
 import { BoundedLineSplitter } from './api/log-stream.ts';
 import { composeLabel } from './api/objects.ts';
 import type { CacheEvent, ContainerCache } from './container-cache.ts';
-import { FILES_HELPER, helperLabel } from './volume-owner.ts';
+import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
 
 interface ApiEvent {
   readonly Type?: string;

@@ -21,8 +21,8 @@ import {
 } from './api/objects.ts';
 import { passGate } from './api/with-engine.ts';
 import type { ContainerCache } from './container-cache.ts';
+import { FILES_HELPER, helperLabel } from './helper/temporary-container.ts';
 import { findPortsWithoutListener } from './port-listeners.ts';
-import { FILES_HELPER, helperLabel } from './volume-owner.ts';
 
 interface EngineIdentity {
   readonly id: string;

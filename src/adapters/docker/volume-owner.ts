@@ -3,15 +3,10 @@
 import { createHash } from 'node:crypto';
 import { encodeTarHeader, TAR_END_MARKER } from '../../core/archive/tar-writer.ts';
 import { Fault } from '../../core/fault.ts';
-import { LABELS } from '../../core/state/labels.ts';
 import type { ApiClient } from './api/client.ts';
+import { createVolumeContainer, helperLabel, removeHelper } from './helper/temporary-container.ts';
 
 const MOUNT_POINT = 'windlass-volume';
-/** Marks helper containers, so that those left by a crash can be found. */
-export const helperLabel = LABELS.helper;
-/** The value of that label for a helper that only reaches a node's files. Observation and events ignore it. */
-export const FILES_HELPER = 'files';
-export const helperOwnerLabel = LABELS.helperOwner;
 
 export async function chownVolumeRoot(
   client: ApiClient,
@@ -29,23 +24,12 @@ export async function chownVolumeRoot(
   // The name depends only on the volume, so a helper left by a crash is found and replaced.
   const name = `windlass-volume-owner-${createHash('sha256').update(volume).digest('hex').slice(0, 16)}`;
   await removeHelper(client, name);
-  const { Id: id } = await client.json<{ Id: string }>({
-    method: 'POST',
-    path: '/containers/create',
-    query: { name },
-    body: {
-      Image: image,
-      // The entrypoint never runs, but Docker refuses to create a container without a command.
-      Entrypoint: ['true'],
-      Labels: { [helperLabel]: 'volume-owner' },
-      NetworkDisabled: true,
-      HostConfig: {
-        NetworkMode: 'none',
-        Mounts: [{ Type: 'volume', Source: volume, Target: `/${MOUNT_POINT}`, VolumeOptions: { NoCopy: true } }],
-      },
-    },
+  const labels = { [helperLabel]: 'volume-owner' };
+  const id = await createVolumeContainer(
+    client,
+    { name, image, labels, volume, mountPoint: `/${MOUNT_POINT}` },
     signal,
-  });
+  );
   try {
     await client.send({
       method: 'PUT',
@@ -61,15 +45,6 @@ export async function chownVolumeRoot(
       if (!(error instanceof Fault)) throw error;
     });
   }
-}
-
-async function removeHelper(client: ApiClient, idOrName: string): Promise<void> {
-  await client.send({
-    method: 'DELETE',
-    path: `/containers/${idOrName}`,
-    query: { force: true, v: false },
-    accept: [404, 409],
-  });
 }
 
 function isOwnerId(id: number): boolean {

@@ -1,6 +1,6 @@
 // Removes the helper containers that a crashed process left behind, which would block the removal of their volumes.
 import type { ApiClient } from '../docker/api/client.ts';
-import { helperLabel, helperOwnerLabel } from '../docker/volume-owner.ts';
+import { helperLabel, helperOwnerLabel, removeHelper } from '../docker/helper/temporary-container.ts';
 
 interface HelperContainer {
   readonly Id: string;
@@ -16,16 +16,11 @@ const listHelpers = (client: ApiClient, filters: Readonly<Record<string, readonl
     signal,
   });
 
-async function removeHelper(client: ApiClient, { Id: id }: HelperContainer, signal: AbortSignal): Promise<void> {
-  const query = { force: true, v: false };
-  await client.send({ method: 'DELETE', path: `/containers/${id}`, query, accept: [404, 409], signal });
-}
-
 /**
  * Awaits a helper's removal. If the transfer failed, a removal error is ignored so that it does not hide the cause; the
  * helper is garbage-collected later.
  */
-export async function awaitHelperRemoval(removing: Promise<void>, hasFailed: boolean): Promise<void> {
+export async function awaitHelperRemoval(removing: Promise<unknown>, hasFailed: boolean): Promise<void> {
   try {
     await removing;
   } catch (error) {
@@ -43,7 +38,7 @@ export async function removeOrphanedHelpers(
   for (const helper of await listHelpers(client, { label: [helperLabel, helperOwnerLabel] }, signal)) {
     const owner = helper.Labels[helperOwnerLabel] ?? '';
     if (owner === '' || !hasEnded(owner)) continue;
-    await removeHelper(client, helper, signal);
+    await removeHelper(client, helper.Id, signal);
     removed.push(helper.Names[0]?.slice(1) ?? helper.Id);
   }
   return removed;
@@ -55,5 +50,5 @@ export async function removeOrphanedHelpers(
  */
 export async function removeOwnerHelpers(client: ApiClient, volume: string, signal: AbortSignal): Promise<void> {
   const filters = { volume: [volume], label: [`${helperLabel}=volume-owner`], status: ['created'] };
-  for (const helper of await listHelpers(client, filters, signal)) await removeHelper(client, helper, signal);
+  for (const helper of await listHelpers(client, filters, signal)) await removeHelper(client, helper.Id, signal);
 }

@@ -6,8 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../api/client.ts';
-import { FILES_HELPER, helperLabel, helperOwnerLabel } from '../volume-owner.ts';
 import type { HelperImage } from './helper-image.ts';
+import { FILES_HELPER, helperLabel, helperOwnerLabel } from './temporary-container.ts';
 
 /** A private folder in memory, which ends with the container. */
 export const HELPER_TMP = '/windlass-tmp';

@@ -4,7 +4,13 @@
 import { randomUUID } from 'node:crypto';
 import { Fault } from '../../../core/fault.ts';
 import { type ApiClient, toAbortFault } from '../../docker/api/client.ts';
-import { chownVolumeRoot, helperLabel, helperOwnerLabel } from '../../docker/volume-owner.ts';
+import {
+  createVolumeContainer,
+  helperLabel,
+  helperOwnerLabel,
+  removeHelper,
+} from '../../docker/helper/temporary-container.ts';
+import { chownVolumeRoot } from '../../docker/volume-owner.ts';
 import type { Programs } from '../../process/run.ts';
 import { awaitHelperRemoval } from '../helper-cleanup.ts';
 import { streamWithStallTimeout } from '../stall-timeout.ts';
@@ -58,33 +64,17 @@ export function openEngineApiTransport(options: {
     if (image === null)
       throw new Fault('PAYLOAD_NO_WAY', 'cannot create a helper container: the Docker engine has no images');
     // Pass no signal: a cancelled request could create a container whose ID is never received, and leak it.
-    const { Id: id } = await client.json<{ Id: string }>({
-      method: 'POST',
-      path: '/containers/create',
-      query: { name: `windlass-payload-${randomUUID()}` },
-      body: {
-        Image: image,
-        Entrypoint: ['true'],
-        Labels: { [helperLabel]: 'payload', [helperOwnerLabel]: options.owner },
-        NetworkDisabled: true,
-        HostConfig: {
-          NetworkMode: 'none',
-          Mounts: [{ Type: 'volume', Source: location.name, Target: MOUNT_POINT, VolumeOptions: { NoCopy: true } }],
-        },
-      },
+    const id = await createVolumeContainer(client, {
+      name: `windlass-payload-${randomUUID()}`,
+      image,
+      labels: { [helperLabel]: 'payload', [helperOwnerLabel]: options.owner },
+      volume: location.name,
+      mountPoint: MOUNT_POINT,
     });
     return { id, image };
   }
 
-  async function remove(id: string): Promise<void> {
-    await client.send({
-      method: 'DELETE',
-      path: `/containers/${id}`,
-      query: { force: true, v: false },
-      accept: [404, 409],
-      signal: AbortSignal.timeout(REMOVE_TIMEOUT_MS),
-    });
-  }
+  const remove = (id: string) => removeHelper(client, id, AbortSignal.timeout(REMOVE_TIMEOUT_MS));
 
   return {
     kind: 'engine-api',

@@ -7,7 +7,7 @@ import { isEngineUnavailable } from '../../../core/engine-availability.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { ApiClient } from '../../docker/api/client.ts';
 import { classifyEngineError } from '../../docker/engine-errors.ts';
-import { helperLabel, helperOwnerLabel } from '../../docker/volume-owner.ts';
+import { helperLabel, helperOwnerLabel, removeHelper } from '../../docker/helper/temporary-container.ts';
 import type { Programs } from '../../process/run.ts';
 import type { HelperCommands } from '../data-mover.ts';
 import {
@@ -97,17 +97,7 @@ export function openHelperContainerTransport(options: {
   /** Waits until the container no longer exists, because it blocks the removal of its volume. */
   async function remove(name: string): Promise<void> {
     const signal = AbortSignal.timeout(REMOVE_TIMEOUT_MS);
-    for (;;) {
-      const { status } = await client.send({
-        method: 'DELETE',
-        path: `/containers/${name}`,
-        query: { force: true, v: false },
-        accept: [404, 409],
-        signal,
-      });
-      if (status === 404) return;
-      await pause(POLL_MS, undefined, { signal }).catch(() => {});
-    }
+    while (await removeHelper(client, name, signal)) await pause(POLL_MS, undefined, { signal }).catch(() => {});
   }
 
   async function removeAbandoned(): Promise<void> {
@@ -127,25 +117,29 @@ export function openHelperContainerTransport(options: {
     }
   }
 
-  async function hasGnuTar(candidate: string, id: string, signal: AbortSignal): Promise<boolean> {
-    const cached = gnuTarByImage.get(id);
-    if (cached !== undefined) return cached;
-    const name = newName();
+  async function runToEnd(name: string, args: readonly string[], signal: AbortSignal, deadlineMs: number) {
     let hasFailed = false;
     try {
-      const args = [...buildRunArguments(name, null, 'read', [], 'tar', candidate), '--version'];
-      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: PROBE_TIMEOUT_MS };
-      const { exitCode, stdout, stderr } = await programs.run(call);
-      if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
-      const isGnuTar = exitCode === 0 && stdout.includes('GNU tar');
-      gnuTarByImage.set(id, isGnuTar);
-      return isGnuTar;
+      const result = await programs.run({ program: 'docker', args, cwd: '/', env, signal, deadlineMs });
+      if (result.exitCode === 125) throw classifyEngineError(result.stderr, 'ENGINE_REFUSED', { exitCode: 125 });
+      return result;
     } catch (error) {
       hasFailed = true;
       throw error;
     } finally {
       await removeAfterUse(name, hasFailed);
     }
+  }
+
+  async function hasGnuTar(candidate: string, id: string, signal: AbortSignal): Promise<boolean> {
+    const cached = gnuTarByImage.get(id);
+    if (cached !== undefined) return cached;
+    const name = newName();
+    const args = [...buildRunArguments(name, null, 'read', [], 'tar', candidate), '--version'];
+    const { exitCode, stdout } = await runToEnd(name, args, signal, PROBE_TIMEOUT_MS);
+    const isGnuTar = exitCode === 0 && stdout.includes('GNU tar');
+    gnuTarByImage.set(id, isGnuTar);
+    return isGnuTar;
   }
 
   async function selectImage(name: string | null, signal: AbortSignal): Promise<string | null> {
@@ -179,19 +173,9 @@ export function openHelperContainerTransport(options: {
     signal: AbortSignal,
   ): Promise<string | null> {
     const name = newName();
-    let hasFailed = false;
-    try {
-      const args = [...buildRunArguments(name, location, 'write', ['DAC_OVERRIDE', 'FOWNER'], program), ...operands];
-      const call = { program: 'docker', args, cwd: '/', env, signal, deadlineMs: COMMAND_TIMEOUT_MS };
-      const { exitCode, stderr } = await programs.run(call);
-      if (exitCode === 125) throw classifyEngineError(stderr, 'ENGINE_REFUSED', { exitCode });
-      return exitCode === 0 ? null : stderr.trim().slice(0, 500) || `${program} exited with code ${exitCode}`;
-    } catch (error) {
-      hasFailed = true;
-      throw error;
-    } finally {
-      await removeAfterUse(name, hasFailed);
-    }
+    const args = [...buildRunArguments(name, location, 'write', ['DAC_OVERRIDE', 'FOWNER'], program), ...operands];
+    const { exitCode, stderr } = await runToEnd(name, args, signal, COMMAND_TIMEOUT_MS);
+    return exitCode === 0 ? null : stderr.trim().slice(0, 500) || `${program} exited with code ${exitCode}`;
   }
 
   async function canRunCommands(signal: AbortSignal): Promise<boolean> {
