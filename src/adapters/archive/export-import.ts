@@ -12,7 +12,7 @@ import {
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveStore, StoredManifest } from '../../ports/archive-store.ts';
 import { MAX_SIGNATURE_BYTES } from './store-rules.ts';
-import { type EnvelopeFile, readEnvelope, writeEnvelope } from './tar-envelope.ts';
+import { type EnvelopeFile, hostileArchiveFault, readEnvelope, writeEnvelope } from './tar-envelope.ts';
 import { untilAborted } from './until-aborted.ts';
 
 /** Limits the total size of a group's manifests, which stay in memory until all blobs are stored. */
@@ -218,5 +218,3 @@ function indexBlobs(blobs: Map<string, BlobRef>, parsed: ParsedArchive | ParsedG
     blobs.set(blob.digest, blob);
   }
 }
-
-const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);

@@ -140,7 +140,7 @@ function isZero(bytes: Uint8Array): boolean {
   return true;
 }
 
-const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);
+export const hostileArchiveFault = (problem: string): Fault => new Fault('ARCHIVE_HOSTILE', `the archive ${problem}`);
 
 /** Splits a stream of chunks at given lengths without copying file content. */
 class ChunkReader {

@@ -3,6 +3,7 @@
 import { join, relative } from 'node:path';
 import { isStrictlyWithin } from '../../core/paths.ts';
 import { readAppBackup as readBackup } from '../../core/render/app/render-app.ts';
+import { unescapeDollars } from '../../core/render/mounts/decrypted-mounts.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
 import {
   type BackupDataSource,
@@ -25,7 +26,7 @@ import type { Resolved } from '../resolve/resolved.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { type FleetSnapshot, MAX_SPEC_BYTES } from '../source/fleet-reader.ts';
 import { getProjectDir, getTreeDir } from '../stack-paths.ts';
-import { cleanPath, unescapeDollars } from './capture/live-mounts.ts';
+import { cleanPath } from './capture/live-mounts.ts';
 
 export interface MountedFolder {
   readonly location: Extract<BackupDataSource, { readonly kind: 'bind' }>;

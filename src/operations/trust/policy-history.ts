@@ -1,6 +1,7 @@
 // Finds the policy version in effect at each commit, so that a permission is only usable after the commit that grants
 // it.
-import { createHash } from 'node:crypto';
+
+import { computeBlobOid } from '../../core/blob-oid.ts';
 import {
   findPolicySignatures,
   meetsPolicyThresholds,
@@ -40,7 +41,7 @@ export async function loadPolicyHistory(
   let baseline = effective;
   while (baseline !== null && baseline.version > 1) {
     // Derive the blob ID from the content, so that removing the file from the tip cannot hide when it was added.
-    const file = computeBlobId(baseline.bytes);
+    const file = computeBlobOid(baseline.bytes);
     const wasAccepted = accepted !== null && (await findPolicyBlob(deps, accepted, baseline)) === file;
     const entries = scan.entries.filter((entry) => entry.isPolicy && entry.subjects.includes(baseline?.sha256 ?? ''));
     const inRange = entries.filter(({ oid }) => range.has(oid));
@@ -101,9 +102,6 @@ async function readSignatures(
   const proofs = await findPolicySignatures(anchor, [...objects.values()], before, next);
   return proofs.map((proof) => ({ ...proof, oid: commits.get(proof.oid) ?? proof.oid }));
 }
-
-const computeBlobId = (bytes: Uint8Array): string =>
-  createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
 
 const findPolicyBlob = async (
   { source }: Dependencies,

@@ -1,5 +1,6 @@
 // Lists what a stack's services mount. After a failed deploy the containers may mount more than the deployed revision.
 import { normalize } from 'node:path';
+import { unescapeDollars } from '../../../core/render/mounts/decrypted-mounts.ts';
 import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import { trimSlashes } from '../../../core/state/bind-mounts.ts';
 import type { Desired } from '../../../core/state/desired.ts';
@@ -61,6 +62,3 @@ export const listWriters = (mounts: readonly LiveMount[]): readonly string[] =>
   listServices(mounts.filter(({ isWritable }) => isWritable));
 
 export const cleanPath = (path: string): string => trimSlashes(normalize(path)) || '/';
-
-/** Compose prints a literal `$` as `$$`. */
-export const unescapeDollars = (text: string): string => text.replaceAll('$$', '$');

@@ -13,6 +13,7 @@ import { Fault } from '../../../core/fault.ts';
 import { isStrictlyWithin } from '../../../core/paths.ts';
 import { isHostPort } from '../../../core/render/variant.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import { dirname, join } from '../../../core/spec/repository-path.ts';
 import { parseDocument, stringifyDocument } from '../../../core/spec/yaml.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
@@ -56,8 +57,6 @@ type Doc = Record<string, unknown>;
 
 const FLEET_FILES = ['fleet.yaml', 'fleet.yml'];
 const DEFAULT_COMPOSE = /^(?:docker-)?compose\.ya?ml$/;
-const dirname = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
-const join = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
 
 export async function buildSyntheticStack(input: SyntheticStackInput): Promise<SyntheticStack> {
   const { manifest, target, overrides, live } = input;
