@@ -23,7 +23,8 @@ export const ENVIRONMENT: Readonly<Record<string, string>> = {
   DOCKER_CONFIG: 'the directory of Docker contexts and registry credentials; default: `~/.docker`',
   'AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN': 'the credentials of an S3 store that configures none',
   SSH_AUTH_SOCK: 'the SSH agent, for a source without `sshKeyFile`',
-  'http_proxy https_proxy all_proxy no_proxy HTTPS_PROXY ALL_PROXY NO_PROXY': 'the proxy for git and the forge',
+  'http_proxy https_proxy all_proxy no_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY':
+    'the [proxy](controller.md#proxies) for git, the forge, notifications and S3',
   'SSL_CERT_FILE SSL_CERT_DIR GIT_SSL_CAINFO': 'the CA certificates for git fetches',
   XDG_STATE_HOME: 'the parent of the default state directory, except for root',
   XDG_CONFIG_HOME: 'the parent of the default SOPS key file, `sops/age/keys.txt`',
