@@ -41,11 +41,11 @@ describe('the controller', () => {
   let fleet: Fleet;
   let controller: RunningController;
   const ready = async (stack: string, ...more: string[]) => {
-    const waited = await fleet.windlass('wait', stack, '--revision', 'head', '--timeout', '60s', ...more);
+    const waited = await fleet.query('wait', stack, '--revision', 'head', '--timeout', '60s', ...more);
     expect(waited.code, waited.out + waited.err).toBe(0);
   };
   const runs = async (stack: string): Promise<readonly Run[]> =>
-    JSON.parse((await fleet.windlass('history', stack, '-o', 'json', '--limit', '200')).out);
+    JSON.parse((await fleet.query('history', stack, '-o', 'json', '--limit', '200')).out);
   const running = (name: string): boolean => {
     try {
       return inspect(name).State.Status === 'running';
@@ -239,7 +239,7 @@ describe('the controller', () => {
     });
     await ready(C);
     await until(
-      async () => (await fleet.windlass('get', A)).out,
+      async () => (await fleet.query('get', A)).out,
       (out) => /Ready +False +InvalidSpec/.test(out),
     );
     expect(running(`${A}-web-1`)).toBe(true);
@@ -258,7 +258,7 @@ describe('the controller', () => {
       ),
     });
     await until(
-      async () => (await fleet.windlass('get', A)).out,
+      async () => (await fleet.query('get', A)).out,
       (out) => /RolledBack/.test(out),
     );
     await until(() => running(`${A}-web-1`), Boolean);
@@ -282,7 +282,7 @@ describe('the controller', () => {
     const all = [A, C, D, ...DRIFTING];
     fleet.push(Object.fromEntries(all.map((stack) => [`stacks/${stack}`, null])));
     await until(
-      async () => (await fleet.windlass('get')).out,
+      async () => (await fleet.query('get')).out,
       (out) => /PruneGuarded/.test(out),
     );
     for (const stack of all) expect(running(`${stack}-web-1`)).toBe(true);

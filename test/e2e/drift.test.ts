@@ -37,7 +37,7 @@ describe('drift on the real engine', () => {
   beforeAll(async () => {
     // Use a private tag, because one test moves it while other suites are running.
     docker('tag', 'windlass-test/busybox:1', 'windlass-test/drift:1');
-    fleet = new Fleet();
+    fleet = new Fleet({ settle: '200ms' });
     fleet.push({ [`stacks/${P}/compose.yaml`]: compose, [`stacks/${P}/site.conf`]: 'one\n' });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
@@ -188,7 +188,7 @@ describe('drift on the real engine', () => {
     const { [`${P}-after-1`]: removed, ...rest } = before;
     expect(removed).toBeDefined();
     expect(containersOf(P)).toEqual(rest);
-    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+    expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
   });
   it('recreates a changed network without losing its DNS names', async () => {
     fleet.push({
@@ -198,7 +198,7 @@ describe('drift on the real engine', () => {
       ),
     });
     expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
-    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+    expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
     expect(docker('exec', `${P}-db-1`, 'nslookup', 'web', '127.0.0.11')).toMatch(/Address/);
   });
   it('refuses a changed volume and touches nothing', async () => {

@@ -1,7 +1,7 @@
 // A temporary fleet on the real engine: a bare repository, a clone to push from, a state directory and the CLI.
 // Projects are named `wlt-…`, and cleanup removes only the resources with their project labels.
 import { execFile, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PROGRAM } from '../program.ts';
@@ -58,8 +58,11 @@ export class Fleet {
   readonly state: string;
   readonly #projects = new Set<string>();
   readonly #running: RunningController[] = [];
+  readonly #settle: string;
 
-  constructor() {
+  /** A deploy notices a crash only within `settle`, so shorten it only for services that never crash. */
+  constructor({ settle = '1s' } = {}) {
+    this.#settle = settle;
     this.dir = mkdtempSync(join(tmpdir(), 'wlt-'));
     this.bare = join(this.dir, 'fleet.git');
     this.clone = join(this.dir, 'clone');
@@ -122,14 +125,22 @@ export class Fleet {
   }
 
   #args(args: readonly string[]): string[] {
-    return [PROGRAM, ...args, '--source', this.bare, '--state', this.state, '--settle', '1s'];
+    return [...args, '--source', this.bare, '--state', this.state, '--settle', this.#settle];
+  }
+
+  /** Runs a read-only command in this process. Use it for polls and for checks that repeat. */
+  async query(...args: string[]): Promise<CommandOutput> {
+    // Files that never query do not pay for loading the sources.
+    const { runInProcess } = await import('./in-process.ts');
+    const config = join(this.dir, 'windlass.yaml');
+    return runInProcess([...this.#args(args), ...(existsSync(config) ? ['--config', config] : [])]);
   }
 
   windlass(...args: string[]): Promise<CommandOutput> {
     return new Promise((done) => {
       execFile(
         process.execPath,
-        this.#args(args),
+        [PROGRAM, ...this.#args(args)],
         { cwd: this.dir, encoding: 'utf8', maxBuffer: 64 << 20, timeout: 180_000 },
         (error, out, err) => {
           const code = error && typeof error.code === 'number' ? error.code : error ? -1 : 0;
@@ -141,7 +152,7 @@ export class Fleet {
 
   /** Runs a command and sends SIGKILL as soon as `when` is true. Throws if the command exits first. */
   async killed(args: readonly string[], when: () => boolean): Promise<void> {
-    const child = spawn(process.execPath, this.#args(args), { cwd: this.dir, stdio: 'ignore' });
+    const child = spawn(process.execPath, [PROGRAM, ...this.#args(args)], { cwd: this.dir, stdio: 'ignore' });
     const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
     while (!when()) {
       if (child.exitCode !== null)
@@ -154,7 +165,7 @@ export class Fleet {
 
   /** Starts `windlass run` in the background. */
   start(...args: string[]): RunningController {
-    const child = spawn(process.execPath, this.#args(['run', ...args]), {
+    const child = spawn(process.execPath, [PROGRAM, ...this.#args(['run', ...args])], {
       cwd: this.dir,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -286,6 +297,6 @@ export async function until<T>(
     if (isDone(value)) return value;
     if (Date.now() > end) throw new Error(`not reached in ${timeoutMs} ms: ${JSON.stringify(value)}`);
     // Wait longer after a slow probe, or spawning it would starve the process under test.
-    await sleep(Math.min(1_500, 100 + 2 * (Date.now() - sinceMs)));
+    await sleep(Math.min(1_500, 100 + 4 * (Date.now() - sinceMs)));
   }
 }

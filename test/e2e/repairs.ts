@@ -9,7 +9,7 @@ export async function expectPlanned(
   project: string,
   expected: readonly Partial<Change>[],
 ): Promise<void> {
-  const plan = await fleet.windlass('plan', '--detailed-exitcode', '-o', 'json');
+  const plan = await fleet.query('plan', '--detailed-exitcode', '-o', 'json');
   expect(plan.code, plan.out + plan.err).toBe(2);
   const { stacks } = JSON.parse(plan.out) as { stacks: { stack: string; changes: Change[] }[] };
   let remaining = stacks.find(({ stack }) => stack === project)?.changes ?? [];
@@ -35,7 +35,7 @@ export async function expectRepaired(
   await expectPlanned(fleet, project, expected);
   const applied = await fleet.windlass('apply', '--yes');
   expect(applied.code, applied.err).toBe(0);
-  const again = await fleet.windlass('plan', '--detailed-exitcode');
+  const again = await fleet.query('plan', '--detailed-exitcode');
   expect(again.code, again.out).toBe(0);
   const after = containersOf(project);
   expect(Object.keys(after).sort()).toEqual(Object.keys(before).sort());

@@ -7,6 +7,7 @@ import { stringify } from 'yaml';
 import type { Condition } from '../../src/core/status/condition.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { type CommandOutput, until } from '../e2e/fleet.ts';
+import { runInProcess } from '../e2e/in-process.ts';
 import { PROGRAM } from '../program.ts';
 import type { NodeSettings } from './host.ts';
 import { readIfExists } from './processes.ts';
@@ -70,15 +71,20 @@ export class RemoteFleet {
     });
   }
 
+  /** Runs the CLI in this process, which is much cheaper than starting it. */
+  runInProcess(...args: readonly string[]): Promise<CommandOutput> {
+    return runInProcess([...args, '--config', this.#clone.file('windlass.yaml'), ...SETTLE]);
+  }
+
   async readJson<T>(...args: readonly string[]): Promise<T> {
-    const { out, err } = await this.windlass(...args, '-o', 'json');
-    if (out === '') throw new Error(`windlass ${args.join(' ')} printed no result: ${err}`);
-    return JSON.parse(out);
+    return parseResult(await this.windlass(...args, '-o', 'json'));
   }
 
   /** Returns one condition of every stack, by the stack's ID. */
   async readConditions(type: Condition['type']): Promise<Record<string, Condition | undefined>> {
-    const stacks = await this.readJson<{ name: string; conditions: Condition[] }[]>('get');
+    const stacks = parseResult<{ name: string; conditions: Condition[] }[]>(
+      await this.runInProcess('get', '-o', 'json'),
+    );
     return Object.fromEntries(stacks.map(({ name, conditions }) => [name, conditions.find((c) => c.type === type)]));
   }
 
@@ -135,6 +141,11 @@ export class RemoteFleet {
     await this.killController();
     this.#clone.close();
   }
+}
+
+function parseResult<T>({ code, out, err }: CommandOutput): T {
+  if (out === '') throw new Error(`the command exited with ${code} and printed no result: ${err}`);
+  return JSON.parse(out);
 }
 
 function requireSuccess<T extends CommandOutput>(output: T): T {

@@ -35,7 +35,7 @@ describe('drift that an `up` misses', () => {
   let fleet: Fleet;
   beforeAll(async () => {
     docker('tag', 'windlass-test/busybox:1', IMAGE);
-    fleet = new Fleet();
+    fleet = new Fleet({ settle: '200ms' });
     fleet.push({ [`stacks/${P}/compose.yaml`]: compose, [`stacks/${P}/db.env`]: 'SIZE=1\n' });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
@@ -54,7 +54,7 @@ describe('drift that an `up` misses', () => {
     fleet.push({ [`stacks/${P}/compose.yaml`]: text, ...more });
     const applied = await fleet.windlass('apply', '--yes');
     expect(applied.code, applied.err).toBe(0);
-    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+    expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
     const after = containersOf(P);
     return {
       output: applied.out + applied.err,
@@ -113,7 +113,7 @@ describe('drift that an `up` misses', () => {
     });
     const first = await fleet.windlass('apply', '--yes');
     expect(first.code, first.err).toBe(0);
-    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+    expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
     const before = containersOf(DEPENDENT);
     docker('rm', '-f', `${P}-side-1`);
     expect((await fleet.windlass('apply', '--yes', '--stack', P)).code).toBe(0);
@@ -168,7 +168,7 @@ describe('drift that an `up` misses', () => {
       () => docker('inspect', '-f', '{{.State.Health.Status}}', `${P}-db-1`),
       (health) => health === 'unhealthy',
     );
-    expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+    expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
     expect(containersOf(P)).toEqual(before);
     docker('exec', `${P}-db-1`, 'rm', '/ill');
     await until(
@@ -181,7 +181,7 @@ describe('drift that an `up` misses', () => {
     const before = containersOf(P);
     docker('rmi', IMAGE);
     try {
-      expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
+      expect((await fleet.query('plan', '--detailed-exitcode')).code).toBe(0);
       expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
       expect(containersOf(P)).toEqual(before);
     } finally {

@@ -188,22 +188,22 @@ describe('failures during apply', () => {
       '--name',
       external,
       '-p',
-      '127.0.0.1:38472:80',
+      '127.0.0.1:18482:80',
       'windlass-test/busybox:1',
       'sleep',
       '1000',
     );
     try {
       fleet.push({
-        [`stacks/${names[0]}/compose.yaml`]: ports(38_471),
-        [`stacks/${names[1]}/compose.yaml`]: ports(38_471),
-        [`stacks/${names[2]}/compose.yaml`]: ports(38_472),
+        [`stacks/${names[0]}/compose.yaml`]: ports(18_481),
+        [`stacks/${names[1]}/compose.yaml`]: ports(18_481),
+        [`stacks/${names[2]}/compose.yaml`]: ports(18_482),
       });
       const applied = await fleet.windlass('apply', '--yes');
       expect(applied.code).toBe(1);
       const output = applied.out + applied.err;
-      expect(output).toMatch(/PORT_TAKEN.*wlt-fail-port-[ab] .*38471.*wlt-fail-port-[ab]/);
-      expect(output).toMatch(/PORT_TAKEN.*38472.*wlt-fail-stranger/);
+      expect(output).toMatch(/PORT_TAKEN.*wlt-fail-port-[ab] .*18481.*wlt-fail-port-[ab]/);
+      expect(output).toMatch(/PORT_TAKEN.*18482.*wlt-fail-stranger/);
       expect(containersOf(GOOD)).toEqual(good);
     } finally {
       docker('rm', '-f', external);
@@ -253,7 +253,7 @@ describe('failures under the controller', () => {
     ],
     'wlt-failc-port': [
       'PortConflict',
-      web().replace('    network_mode: none\n', '    ports: ["127.0.0.1:38473:80"]\n'),
+      web().replace('    network_mode: none\n', '    ports: ["127.0.0.1:18483:80"]\n'),
     ],
     'wlt-failc-broken': ['InvalidSpec', 'services: ['],
     'wlt-failc-foreign': ['Conflict', web()],
@@ -268,7 +268,7 @@ describe('failures under the controller', () => {
     docker('rm', '-f', EXTERNAL);
     const started = ['run', '-d', '--init', '--name'];
     const sleeps = ['windlass-test/busybox:1', 'sleep', '1000'];
-    docker(...started, EXTERNAL, '-p', '127.0.0.1:38473:80', ...sleeps);
+    docker(...started, EXTERNAL, '-p', '127.0.0.1:18483:80', ...sleeps);
     docker(
       ...started,
       'wlt-failc-foreign-web-1',
@@ -290,7 +290,7 @@ describe('failures under the controller', () => {
 
   /** Returns the status and reason of each stack's Ready condition. */
   const ready = async (): Promise<Record<string, string>> => {
-    const all = JSON.parse((await fleet.windlass('get', '-o', 'json')).out) as {
+    const all = JSON.parse((await fleet.query('get', '-o', 'json')).out) as {
       name: string;
       conditions: { type: string; status: string; reason: string }[];
     }[];

@@ -164,7 +164,10 @@ describe('the fleet', () => {
       () => fleet.readJson<{ outcome: string }[]>('history', `${AGENT}@attic`),
       (runs) => runs.some(({ outcome }) => outcome === 'failed'),
     );
-    expect((await fleet.readConditions('Ready'))[`${AGENT}@cellar`]?.reason).toBe('DependencyNotReady');
+    await fleet.waitFor(
+      () => fleet.readConditions('Ready'),
+      (ready) => ready[`${AGENT}@cellar`]?.reason === 'DependencyNotReady',
+    );
     expect(await inspectAgent(cellar, '{{.Id}}')).toBe(untouched);
 
     head = fleet.push({ [`stacks/${AGENT}/compose.yaml`]: formatAgent(3) });

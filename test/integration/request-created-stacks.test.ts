@@ -32,9 +32,9 @@ describe('a stack created by a request', () => {
   let fleet: Fleet;
   const stateOf = (): string => docker('inspect', '-f', '{{.State.Status}}', `${TARGET}-web-1`);
   const runs = async () =>
-    JSON.parse((await fleet.windlass('history', TARGET, '-o', 'json')).out) as { operation: string; outcome: string }[];
+    JSON.parse((await fleet.query('history', TARGET, '-o', 'json')).out) as { operation: string; outcome: string }[];
   const ready = async (): Promise<string> =>
-    JSON.parse((await fleet.windlass('get', TARGET, '-o', 'json')).out)
+    JSON.parse((await fleet.query('get', TARGET, '-o', 'json')).out)
       .conditions.filter((condition: { type: string }) => /^(Ready|Healthy)$/.test(condition.type))
       .map((condition: { status: string }) => condition.status)
       .join(' ');
@@ -50,7 +50,7 @@ describe('a stack created by a request', () => {
   };
   /** Summarizes the stack's Ready condition, container command and number of holds. */
   const summarize = async (stack: string): Promise<string> => {
-    const { conditions, holds } = JSON.parse((await fleet.windlass('get', stack, '-o', 'json')).out);
+    const { conditions, holds } = JSON.parse((await fleet.query('get', stack, '-o', 'json')).out);
     const { status, reason } = conditions.find((condition: { type: string }) => condition.type === 'Ready');
     const command = JSON.parse(docker('inspect', '-f', '{{json .Config.Cmd}}', `${stack}-web-1`)).join(' ');
     return `${status} ${reason}: ${command}, ${holds.length} holds`;

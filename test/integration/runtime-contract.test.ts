@@ -1,18 +1,8 @@
 // Runs the contract of the runtimes on real engines: Compose on a Swarm's manager, and Swarm on it and a worker.
-import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect } from 'vitest';
-import { hasNodes, openApp } from '../../src/bootstrap/open-app.ts';
-import type { CliOptions } from '../../src/cli/cli.ts';
-import { windlass } from '../cli/fake-terminal.ts';
 import { runRuntimeContract } from '../contract/runtime-contract.ts';
 import { RemoteFleet } from '../hosts/remote-fleet.ts';
 import { startSwarm, type TestSwarm } from '../hosts/swarm.ts';
-
-/** The CLI runs in this process, because starting it some 50 times would take longer than the cases. */
-const installation: Pick<CliOptions, 'open' | 'hasNodes'> = {
-  open: (flags, needs) => openApp(flags, needs, false, () => {}),
-  hasNodes,
-};
 
 let swarm: TestSwarm<'node1' | 'node2'>;
 
@@ -53,10 +43,7 @@ describe.each(['compose', 'swarm'] as const)('the real %s runtime', (runtime) =>
     node: 'node1',
     getHarness: () => ({
       push: (files) => fleet.push(files),
-      windlass: (...args) =>
-        windlass(null, [...args, '--config', join(dirname(fleet.state), 'windlass.yaml'), '--settle', '500ms'], {
-          installation,
-        }),
+      windlass: (...args) => fleet.runInProcess(...args),
       listRunning,
       async listStarts(service) {
         const names = await listRunning(service);

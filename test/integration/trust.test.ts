@@ -8,6 +8,7 @@ import { join, normalize } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { docker, until } from '../e2e/fleet.ts';
+import { runInProcess } from '../e2e/in-process.ts';
 import { PROGRAM } from '../program.ts';
 
 const PROJECT = 'wlt-trust-shop';
@@ -98,6 +99,11 @@ class Workflow {
         (error, out, err) => done({ code: error ? Number(error.code ?? -1) : 0, out, err }),
       );
     });
+  }
+
+  /** Runs a read-only command in this process, for polls. */
+  query(...args: string[]): Promise<{ code: number; out: string; err: string }> {
+    return runInProcess([...args, '--config', this.people.file('windlass.yaml')]);
   }
 
   async run(): Promise<() => Promise<void>> {
@@ -212,7 +218,7 @@ describe('the purge workflow', () => {
       people.git('merge', '-q', '--no-ff', '--no-gpg-sign', '-m', 'Merge pull request #1', 'pr');
       workflow.push();
       await until(
-        async () => (await workflow.windlass('requests', 'one')).out,
+        async () => (await workflow.query('requests', 'one')).out,
         (out) => /awaitingApprovals/.test(out),
       );
       expect(volumeExists()).toBe(true);
@@ -223,7 +229,7 @@ describe('the purge workflow', () => {
       workflow.push();
       await until(volumeExists, (exists) => !exists);
       await until(
-        async () => (await workflow.windlass('requests', 'one')).out,
+        async () => (await workflow.query('requests', 'one')).out,
         (out) => /state {6}succeeded/.test(out),
       );
       const receipt = JSON.parse((await workflow.windlass('requests', 'one', '--receipt')).out) as {
@@ -236,7 +242,7 @@ describe('the purge workflow', () => {
       people.git('commit', '-q', '--allow-empty', '--no-gpg-sign', '-m', 'Again');
       workflow.push();
       await until(
-        async () => (await workflow.windlass('requests')).out,
+        async () => (await workflow.query('requests')).out,
         (out) => /two +\S+ +refused/.test(out),
       );
       expect(volumeExists()).toBe(true);
@@ -259,7 +265,7 @@ describe('the purge workflow', () => {
     people.git('commit', '-q', '--no-gpg-sign', '-m', 'Purge (#1)');
     workflow.push();
     const output = await until(
-      async () => (await workflow.windlass('requests', 'one')).out,
+      async () => (await workflow.query('requests', 'one')).out,
       (out) => /request-unsigned/.test(out),
     );
     expect(output).toContain('windlass request sign one --tag');
@@ -292,7 +298,7 @@ describe('the purge workflow', () => {
     people.git('commit', '-q', '--amend', '--no-gpg-sign', '--no-edit');
     workflow.push();
     await until(
-      async () => (await workflow.windlass('get', PROJECT)).out,
+      async () => (await workflow.query('get', PROJECT)).out,
       (out) => /Verified +False +NotVerified/.test(out),
     );
     expect(image()).toBe('windlass-test/busybox:1');
@@ -303,7 +309,7 @@ describe('the purge workflow', () => {
     workflow.push();
     await until(image, (found) => found === 'windlass-test/busybox:2');
     await until(
-      async () => (await workflow.windlass('get', PROJECT)).out,
+      async () => (await workflow.query('get', PROJECT)).out,
       (out) => /Verified +True +Verified.*anna/.test(out),
     );
   });
