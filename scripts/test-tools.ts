@@ -27,6 +27,6 @@ function install(packages: readonly string[]): void {
 }
 
 const missing = Object.entries(PACKAGES).flatMap(([program, name]) => (isOnPath(program) ? [] : [name]));
-if (process.argv.includes('--browser') && !process.env['WINDLASS_CHROMIUM'] && !isOnPath('chromium'))
-  missing.push('chromium', 'fonts-dejavu-core');
+const hasBrowser = Boolean(process.env['WINDLASS_CHROMIUM']) || ['chromium-headless-shell', 'chromium'].some(isOnPath);
+if (process.argv.includes('--browser') && !hasBrowser) missing.push('chromium-headless-shell', 'fonts-dejavu-core');
 if (missing.length > 0) install(missing);

@@ -26,7 +26,9 @@ export interface WatchedPage {
 
 export function launchBrowser(): Promise<Browser> {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
-  const candidates = ['chromium', 'chromium-browser'].flatMap((name) => folders.map((folder) => join(folder, name)));
+  // The headless shell comes first, because the whole browser builds a window for each profile, at four times the cost.
+  const names = ['chromium-headless-shell', 'chromium', 'chromium-browser'];
+  const candidates = names.flatMap((name) => folders.map((folder) => join(folder, name)));
   const executablePath = process.env['WINDLASS_CHROMIUM'] ?? candidates.find((file) => existsSync(file));
   if (executablePath === undefined)
     throw new Error('chromium is not on PATH\n  help: install it, or set WINDLASS_CHROMIUM to its path');
