@@ -31,7 +31,8 @@ export class GiteaError extends Error {
 export async function startGitea(): Promise<Gitea> {
   const { path } = findServerProgram('gitea');
   const uid = process.getuid?.() === 0 ? NOBODY : undefined;
-  const env = { USER: uid === undefined ? userInfo().username : 'nobody' };
+  // Every push starts Gitea several times as a git hook, and collecting garbage takes a quarter of each start.
+  const env = { USER: uid === undefined ? userInfo().username : 'nobody', GOGC: 'off', GOMEMLIMIT: '512MiB' };
   const server = await start({
     path,
     args: (_port, folder) => ['-c', join(folder, 'app.ini'), 'web'],
