@@ -34,8 +34,8 @@ it('every reason that a statement or request can have is explained', async () =>
     expect((await windlass(null, ['explain', code])).code, code).toBe(0);
 });
 
-it('shows invocations that work from any folder and print only the result', () => {
-  const [, script = ''] = /alias windlass="node \/path\/to\/windlass\/(\S+)"/.exec(readPage('install')) ?? [];
+it('runs the sources from any folder, directly or through npm, and prints only the result', () => {
+  const [, script = ''] = /`node (\S+) COMMAND`/.exec(readPage('install')) ?? [];
   const root = resolve(import.meta.dirname, '../..');
   const options = { cwd: tmpdir(), encoding: 'utf8' as const, stdio: 'pipe' as const };
   const plain = execFileSync(
@@ -43,7 +43,6 @@ it('shows invocations that work from any folder and print only the result', () =
     [join(root, script), 'explain', 'request-copied', '-o', 'json'],
     options,
   );
-  expect(readPage('install')).toContain('npm --prefix /path/to/windlass --silent run windlass --');
   const npm = ['--prefix', root, '--silent', 'run', 'windlass', '--', 'explain', 'request-copied', '-o', 'json'];
   for (const out of [plain, execFileSync('npm', npm, options)]) expect(JSON.parse(out)).toBeTruthy();
 }, 60_000);
