@@ -1,8 +1,8 @@
 // Pauses the resyncs while a new commit is on its way to the engine, because they share one thread with it.
 import { setImmediate } from 'node:timers/promises';
+import { waitAtMost } from '../core/async/race.ts';
 import type { Observer } from '../engine/observer.ts';
 import type { Clock } from '../ports/clock.ts';
-import { waitAtMost } from './wait.ts';
 
 /** Work that takes longer is waiting for a remote, an image or a hook, and does not need the thread. */
 const MAX_HEAD_START_MS = 500;

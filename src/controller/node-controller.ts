@@ -1,5 +1,6 @@
 // Runs the part of the reconcile loop that belongs to one node. No other node waits for anything in here.
 
+import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
@@ -19,7 +20,6 @@ import { Recovery } from './recovery.ts';
 import { Resync } from './resync.ts';
 import type { ControllerScope, NodeScope } from './scope.ts';
 import { StackReconciler } from './stack-reconciler.ts';
-import { raceSignal, waitAtMost } from './wait.ts';
 import { poll } from './watch/poll.ts';
 
 /** What the nodes share. */
@@ -152,7 +152,7 @@ export class NodeController {
     const { lost } = this.monitor;
     if (this.isAlwaysAwaited) await work;
     else
-      await raceSignal(work, lost).catch((error: unknown) => {
+      await raceAbort(work, lost).catch((error: unknown) => {
         if (!lost.aborted) throw error;
       });
   }

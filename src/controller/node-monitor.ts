@@ -1,4 +1,5 @@
 // Watches one node's engine: queues the stacks that its events affect, and reports outages.
+import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { matchesContainerId } from '../core/diff/namespaces.ts';
 import type { ObservedIndex } from '../core/diff/observed-index.ts';
 import { assumeEmptyEngine, findObservationFault } from '../core/diff/partial-observation.ts';
@@ -17,7 +18,6 @@ import { FLEET, type FleetStatus } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';
 import { SwarmMonitor } from './swarm-monitor.ts';
-import { raceSignal, waitAtMost } from './wait.ts';
 import { watchEngine } from './watch/engine.ts';
 
 /** The container events that affect other containers that share its namespaces. */
@@ -118,7 +118,7 @@ export class NodeMonitor {
 
   /** Inspects the containers of these stacks. A shutdown does not wait for the result. */
   observe(stacks: readonly string[]): Promise<ObservedIndex> {
-    return raceSignal(this.#scope.ctx.observer.observe(stacks), this.#scope.stop);
+    return raceAbort(this.#scope.ctx.observer.observe(stacks), this.#scope.stop);
   }
 
   /** Returns null if the engine answers in time, and otherwise the error. */
@@ -126,7 +126,7 @@ export class NodeMonitor {
     const { engine, clock } = this.#scope.deps;
     const call = new AbortController();
     try {
-      if (await waitAtMost(clock, timeoutMs, raceSignal(engine.info(call.signal), signal))) return null;
+      if (await waitAtMost(clock, timeoutMs, raceAbort(engine.info(call.signal), signal))) return null;
       return new Fault('ENGINE_UNREACHABLE', `the Docker engine did not respond within ${timeoutMs / 1000} s`);
     } catch (error) {
       return asFault(error, 'ENGINE_UNREACHABLE');

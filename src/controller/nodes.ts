@@ -1,4 +1,5 @@
 // Holds the controllers of all nodes, and routes fleet-wide work to them.
+import { waitAtMost } from '../core/async/race.ts';
 import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { Fault } from '../core/fault.ts';
 import { getNodeName } from '../core/state/stack-id.ts';
@@ -11,7 +12,6 @@ import { NodeController, type NodeControllerParts } from './node-controller.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { ControllerScope, NodeStates } from './scope.ts';
 import { reportStackOutages } from './stack-outage.ts';
-import { waitAtMost } from './wait.ts';
 
 /** How long the fetch loop waits for the nodes, if there are several. Slower work continues in the background. */
 const NODE_WAIT_MS = 1_000;

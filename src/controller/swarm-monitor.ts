@@ -1,4 +1,5 @@
 // Watches the Swarm of one node: queues the stacks that change in it, and reports its outages.
+import { raceAbort } from '../core/async/race.ts';
 import { isSwarmUnavailable } from '../core/engine-availability.ts';
 import { Fault } from '../core/fault.ts';
 import { formatStackId } from '../core/state/stack-id.ts';
@@ -6,7 +7,6 @@ import { FAULT_REASONS } from '../core/status/fault-reason.ts';
 import { fingerprintStacks, fingerprintTasks } from '../core/swarm/fingerprint.ts';
 import { FLEET } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
-import { raceSignal } from './wait.ts';
 
 /** Tasks raise no event on a manager, so they are polled. */
 const POLL_MS = 3_000;
@@ -59,7 +59,7 @@ export class SwarmMonitor {
           this.#stream?.abort();
           continue;
         }
-        const isAvailable = await raceSignal(this.#queueChangedStacks(hasEvent), stop);
+        const isAvailable = await raceAbort(this.#queueChangedStacks(hasEvent), stop);
         if (isAvailable) this.#openStream();
         if (isAvailable === this.hasOutage) void resync(isAvailable ? 'swarm available' : 'swarm unavailable');
       } catch (error) {

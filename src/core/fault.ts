@@ -393,3 +393,17 @@ export function asFault(error: unknown, fallback: FaultCode): Fault {
 export function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** For `catch`, where an expected failure counts as no result. Any other error is a bug, and is thrown again. */
+export function ignoreFault(error: unknown): null {
+  if (error instanceof Fault) return null;
+  throw error;
+}
+
+/** Like `ignoreFault`, for the faults with one of the codes. */
+export const ignoreCodes =
+  (...codes: readonly FaultCode[]) =>
+  (error: unknown): null => {
+    if (error instanceof Fault && codes.includes(error.code)) return null;
+    throw error;
+  };

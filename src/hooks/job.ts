@@ -1,4 +1,5 @@
 // Runs one attempt of a container, exec or HTTP job, and stops its work on a timeout, cancellation or error.
+import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { getErrorMessage } from '../core/fault.ts';
 import type { ContainerJob, HttpCall, JobSpec } from '../core/hook/job.ts';
 import { jobContainerName } from '../core/hook/run-state.ts';
@@ -64,7 +65,12 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
         await ports.killJob(name, stopSignal);
       });
       // Keep reading so that the log includes what the job prints while it shuts down.
-      if (watched) await waitAtMost(clock, LOG_DRAIN_MS, watched);
+      if (watched)
+        await waitAtMost(
+          clock,
+          LOG_DRAIN_MS,
+          watched.catch(() => {}),
+        );
     } finally {
       logStream.abort(error);
       // Ignore the error from aborting the log stream, because the job's own error is already known.
@@ -86,27 +92,6 @@ async function runContainer(ctx: ActionContext, job: ContainerJob): Promise<Acti
 
 /** How long to wait for the remaining output of a stopped job. */
 const LOG_DRAIN_MS = 5_000;
-
-/** Stops waiting when the signal aborts. The caller must stop the work itself. */
-async function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  const { promise, reject } = Promise.withResolvers<never>();
-  const onAbort = (): void => reject(signal.reason);
-  signal.addEventListener('abort', onAbort, { once: true });
-  if (signal.aborted) onAbort();
-  try {
-    return await Promise.race([work, promise]);
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-  }
-}
-
-/** Waits up to `ms` for the promise to resolve or reject. */
-async function waitAtMost(clock: ActionContext['clock'], ms: number, work: Promise<unknown>): Promise<void> {
-  const done = new AbortController();
-  const timeout = clock.sleep(ms, done.signal).catch(() => {});
-  await Promise.race([work.catch(() => {}), timeout]);
-  done.abort();
-}
 
 export const jobOwner = (stack: string, phase: string, job: string): string => `${stack}/${phase}/${job}`;
 

@@ -1,5 +1,4 @@
 // Turns any error that a handler throws into a status and a redacted JSON body.
-
 import { unescape as decodePercent } from 'node:querystring';
 import { HTTPException } from 'hono/http-exception';
 import { Fault, type FaultCode, type FaultData } from '../core/fault.ts';

@@ -1,9 +1,8 @@
 // Converts file system and SQLite errors of an archive store to Faults.
 import { Fault, getErrorMessage } from '../../core/fault.ts';
+import { getErrnoCode } from '../files/errno.ts';
 
 const NO_SPACE: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
-
-export const getErrnoCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException | null)?.code;
 
 /** Reports a full disk as ARCHIVE_NO_SPACE and other errors as ARCHIVE_FAILED. A Fault is returned unchanged. */
 export function asArchiveFault(error: unknown, summary: string): Fault {

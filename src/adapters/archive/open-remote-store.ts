@@ -7,7 +7,7 @@ import type { S3StoreLocation, SftpStoreLocation } from '../../core/archive/stor
 import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
-import { getErrnoCode } from './archive-fault.ts';
+import { getErrnoCode } from '../files/errno.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';

@@ -2,7 +2,7 @@
 // The store's own copy of a blob takes precedence.
 import { readManifest } from '../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
 
@@ -23,7 +23,7 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
     const index = new Map<string, RepositoryBlob>();
     // Skip archives that were removed after the listing.
     for (const { kind, id } of await store.list())
-      if (kind === 'archive') addRepositoryBlobs(index, await loadManifest(id).catch(ignoreMissing));
+      if (kind === 'archive') addRepositoryBlobs(index, await loadManifest(id).catch(ignoreCodes('ARCHIVE_MISSING')));
     return index;
   }
 
@@ -177,10 +177,5 @@ const isMissingOrDamaged = (error: unknown): boolean => isMissing(error) || isDa
 /** Rethrows connection and permission errors, because the manifest may be readable on a later attempt. */
 function ignoreUnreadable(error: unknown): null {
   if (error instanceof Fault && error.code !== 'ARCHIVE_UNREACHABLE' && error.code !== 'ARCHIVE_DENIED') return null;
-  throw error;
-}
-
-function ignoreMissing(error: unknown): null {
-  if (isMissing(error)) return null;
   throw error;
 }

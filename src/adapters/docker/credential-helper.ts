@@ -1,5 +1,6 @@
 // Runs a Docker credential helper with the caller's environment, and describes its failures without secrets.
 import { toSafeLine } from '../../core/escape-text.ts';
+import { parseJsonMap } from '../../core/json.ts';
 import { Redactor, redactor } from '../process/redact.ts';
 import { ProcessError, type Run } from '../process/run.ts';
 import type { Environment } from './api/endpoint.ts';
@@ -59,7 +60,7 @@ export async function runCredentialHelper(call: HelperCall): Promise<HelperResul
       return stdout.trim() === CREDENTIALS_NOT_FOUND
         ? { kind: 'none' }
         : fail(`exit code ${exitCode}${formatHelperOutput(`${stderr}\n${stdout}`, env)}`);
-    const output = parseObject(stdout);
+    const output = parseJsonMap(stdout);
     const isValid = output !== null && (action === 'list' || typeof output['Secret'] === 'string');
     // The output is not quoted, because it may be the password itself.
     return isValid ? { kind: 'found', output } : fail('it did not print credentials as JSON');
@@ -79,13 +80,4 @@ function formatHelperOutput(output: string, env: Readonly<Record<string, string>
   const text = redactor.redact(secrets.redact(output.replace(secretField, '"Secret": …')));
   const reason = text.replace(/\s+/g, ' ').trim().slice(0, MAX_REASON_LENGTH);
   return reason === '' ? '' : `: ${reason}`;
-}
-
-function parseObject(text: string): Record<string, unknown> | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
-  } catch {
-    return null;
-  }
 }

@@ -1,5 +1,6 @@
 // Reads the Docker event stream, attributes each event to a Compose project and keeps the container cache current.
 import { Fault } from '../../core/fault.ts';
+import { parseJsonMap } from '../../core/json.ts';
 import type { EngineEvent } from '../../core/state/observed.ts';
 import type { ApiClient } from './api/client.ts';
 import { describeEngine, getEngineAddress } from './api/endpoint.ts';
@@ -89,7 +90,7 @@ export async function* readEvents(
   body.on('data', (chunk: Buffer) => {
     for (const line of splitter.push(chunk)) {
       if (line.text === '') continue;
-      const apiEvent = line.truncated ? null : parseEvent(line.text);
+      const apiEvent = line.truncated ? null : (parseJsonMap(line.text) as ApiEvent | null);
       if (apiEvent === null) {
         queue.push(createResyncEvent('unreadable'));
         continue;
@@ -125,15 +126,6 @@ export async function* readEvents(
     data: { host: getEngineAddress(client.host) },
     cause: streamError ?? undefined,
   });
-}
-
-function parseEvent(text: string): ApiEvent | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as ApiEvent) : null;
-  } catch {
-    return null;
-  }
 }
 
 function processEvent(

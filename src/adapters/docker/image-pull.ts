@@ -1,5 +1,6 @@
 // Pulls an image through the Engine API, which reports failures in the progress stream and not in the HTTP status.
 import { Fault } from '../../core/fault.ts';
+import { parseJsonMap } from '../../core/json.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { BoundedLineSplitter } from './api/log-stream.ts';
 import { classifyEngineError } from './engine-errors.ts';
@@ -16,7 +17,7 @@ export async function pullImage(
   const splitter = new BoundedLineSplitter();
   let failure: string | null = null;
   const handleLine = (text: string): void => {
-    const line = parseLine(text);
+    const line = parseJsonMap(text);
     if (line !== null) failure = readError(line) ?? failure;
   };
   try {
@@ -70,13 +71,4 @@ export function splitImage(image: string): { readonly name: string; readonly tag
   return colon > image.lastIndexOf('/')
     ? { name: image.slice(0, colon), tag: image.slice(colon + 1) }
     : { name: image, tag: 'latest' };
-}
-
-function parseLine(text: string): Record<string, unknown> | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : null;
-  } catch {
-    return null;
-  }
 }

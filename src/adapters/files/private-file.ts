@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Fault, getErrorMessage } from '../../core/fault.ts';
+import { getErrnoCode } from './errno.ts';
 import { fsyncDirectory } from './fsync-directory.ts';
 
 const MAX_BYTES = 64 * 1024;
@@ -27,7 +28,7 @@ export function readPrivateFile(path: string, createFault: PrivateFileFaultFacto
   try {
     file = openSync(path, constants.O_RDONLY);
   } catch (error) {
-    if (getErrorCode(error) === 'ENOENT') return null;
+    if (getErrnoCode(error) === 'ENOENT') return null;
     throw createFault(`could not be read: ${getErrorMessage(error)}`, error);
   }
   try {
@@ -63,7 +64,7 @@ export function createPrivateFile(path: string, text: string, createFault: Priva
       linkSync(partial, path);
       return true;
     } catch (error) {
-      if (getErrorCode(error) === 'EEXIST') return false;
+      if (getErrnoCode(error) === 'EEXIST') return false;
       throw error;
     } finally {
       unlinkSync(partial);
@@ -73,5 +74,3 @@ export function createPrivateFile(path: string, text: string, createFault: Priva
     throw createFault(`could not be created: ${getErrorMessage(error)}`, error);
   }
 }
-
-const getErrorCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code;

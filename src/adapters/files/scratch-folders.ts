@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isAlive, ownIdentity, parseIdentity } from '../process/identity.ts';
+import { nullIfMissing } from './errno.ts';
 
 const SCRATCH_NAME = /^wl-scratch-[0-9a-f]{32}$/;
 const OWNER_SUFFIX = '.owner';
@@ -71,10 +72,7 @@ export class ScratchFolders {
 
   async #clean(): Promise<void> {
     // This runs in the background and must create nothing: a temporary state directory may already be being removed.
-    const entries = await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return [];
-      throw error;
-    });
+    const entries = (await readdir(this.#directory).catch(nullIfMissing)) ?? [];
     const names = new Set(
       entries.map((name) => (name.endsWith(OWNER_SUFFIX) ? name.slice(0, -OWNER_SUFFIX.length) : name)),
     );

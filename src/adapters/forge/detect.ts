@@ -1,5 +1,5 @@
 // Finds out which forge a self-hosted server runs. These requests carry no token.
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { type ForgeAddress, type ForgeKind, parseRemote, resolveForgeAddress } from '../../core/forge/address.ts';
 import { JsonValue } from './json-value.ts';
 import { type HttpResponse, sendRequest, type TransportOptions } from './transport.ts';
@@ -46,10 +46,7 @@ export async function detectForge(
       const address = resolveForgeAddress(probe.kind, remoteUrl, { url });
       if ('problem' in address) return null;
       const request = { method: 'GET', url: new URL(address.apiUrl + probe.path), headers: {} };
-      const response = await sendRequest(request, { timeoutMs: TIMEOUT_MS, ...options }).catch((error: unknown) => {
-        if (error instanceof Fault) return null;
-        throw error;
-      });
+      const response = await sendRequest(request, { timeoutMs: TIMEOUT_MS, ...options }).catch(ignoreFault);
       return response && probe.matches(response, JsonValue.parse(response.text)) ? address : null;
     }),
   );

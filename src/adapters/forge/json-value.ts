@@ -1,5 +1,6 @@
 // Reads the fields of a forge's JSON response. A missing field is a fault, so that it is never taken for a value.
 import { Fault } from '../../core/fault.ts';
+import { parseJson } from '../../core/json.ts';
 
 export class JsonValue {
   readonly raw: unknown;
@@ -12,11 +13,7 @@ export class JsonValue {
 
   /** Text that is not JSON gives an absent value. */
   static parse(text: string): JsonValue {
-    try {
-      return new JsonValue(JSON.parse(text));
-    } catch {
-      return new JsonValue(undefined);
-    }
+    return new JsonValue(parseJson(text));
   }
 
   get isAbsent(): boolean {

@@ -5,6 +5,7 @@ import { createParser } from 'eventsource-parser';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { toSafeLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
+import { parseJson } from '../../core/json.ts';
 import type { ApiConnection, ApiMessage, ApiRequest } from '../../ports/api-connection.ts';
 
 export interface ApiLimits {
@@ -109,14 +110,6 @@ const badResponse = ({ address }: ApiEndpoint, what: string): Fault =>
 
 const tooLarge = (endpoint: ApiEndpoint, { maxBytes }: ApiLimits): Fault =>
   badResponse(endpoint, `sent more than ${maxBytes} bytes at once`);
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
 
 async function readJson(endpoint: ApiEndpoint, response: IncomingMessage, limits: ApiLimits): Promise<ApiMessage> {
   const { statusCode: status = 0, headers } = response;

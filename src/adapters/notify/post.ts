@@ -1,6 +1,7 @@
 // Posts a message to an HTTP receiver and classifies the response.
 import type { IncomingMessage } from 'node:http';
 import { readAtMost } from '../../core/async/read-at-most.ts';
+import { asMap, parseJson } from '../../core/json.ts';
 import { parseRetryAfter } from '../../core/notify/retry-after.ts';
 import type { SendResult } from '../../ports/receiver.ts';
 import { openRequest } from '../http/outbound.ts';
@@ -42,7 +43,7 @@ async function classifyResponse(response: IncomingMessage, attempt: Attempt): Pr
     return { outcome: 'refused', detail: `HTTP ${status}: redirects are not followed; configure the final URL` };
   // The status decides the outcome, so a body that is too long or breaks off only loses its explanation.
   const text = (await readAtMost(response, MAX_RESPONSE_BYTES).catch(() => null))?.toString().trim() ?? '';
-  const fields = parseFields(text);
+  const fields = asMap(parseJson(text));
   // Slack responds with one word. The other services explain the error in a JSON field.
   const reason = [fields['error'], fields['message'], /^[a-z_]{1,50}$/.exec(text)?.[0]].find(
     (value) => typeof value === 'string',
@@ -59,12 +60,4 @@ async function classifyResponse(response: IncomingMessage, attempt: Attempt): Pr
     ...(afterMs !== null && { afterMs }),
     ...(status === 403 && { mayBeRefusal: true }),
   };
-}
-
-function parseFields(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return JSON.parse(text) ?? {};
-  } catch {
-    return {};
-  }
 }

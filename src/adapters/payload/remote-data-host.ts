@@ -1,7 +1,7 @@
 // The data host of an engine with a file system of its own. GNU programs in a helper container act on the node's root.
 
 import { dirname, join } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import type { ApiClient } from '../docker/api/client.ts';
 import type { HelperResult } from '../docker/helper/helper-containers.ts';
@@ -215,7 +215,4 @@ const createTruncationFault = (program: string): Fault =>
   new Fault('ENGINE_UNREACHABLE', `lost a part of the output of \`${program}\` on the node`);
 
 /** Volumes can still be copied with `archives.helperImage`, or read through the Docker archive API. */
-function ignoreMissingImage(error: unknown): null {
-  if (error instanceof Fault && error.code === 'HELPER_IMAGE_UNAVAILABLE') return null;
-  throw error;
-}
+const ignoreMissingImage = ignoreCodes('HELPER_IMAGE_UNAVAILABLE');

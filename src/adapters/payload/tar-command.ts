@@ -4,6 +4,7 @@ import { finished } from 'node:stream/promises';
 import { Fault, type FaultData } from '../../core/fault.ts';
 import { toAbortFault } from '../docker/api/client.ts';
 import type { StreamedChild } from '../process/run.ts';
+import { waitForDrain } from '../process/run.ts';
 import { streamWithStallTimeout, waitForKilledProcess, withStallTimeout } from './stall-timeout.ts';
 
 export const TAR_ENVIRONMENT = { LC_ALL: 'C' } as const;
@@ -111,7 +112,7 @@ export async function writeTar(
       if (child.stdin.destroyed) break;
       child.stdin.write(chunk);
       if (child.stdin.writableLength >= MAX_QUEUED_BYTES)
-        await withStallTimeout(waitForDrain(child), options.stallMs, activity);
+        await withStallTimeout(waitForDrain(child.stdin, child.exited), options.stallMs, activity);
     }
     child.stdin.end();
     await withStallTimeout(
@@ -142,19 +143,6 @@ export async function writeTar(
   } finally {
     if (!hasExited) await waitForKilledProcess(child.kill());
   }
-}
-
-/** Resolves when the child accepts more input or has exited. */
-function waitForDrain({ stdin, exited }: StreamedChild): Promise<unknown> {
-  if (!stdin.writableNeedDrain || stdin.destroyed) return Promise.resolve();
-  return new Promise<void>((resolve) => {
-    const finish = (): void => {
-      stdin.off('drain', finish).off('close', finish);
-      resolve();
-    };
-    stdin.on('drain', finish).on('close', finish);
-    void exited.then(finish);
-  });
 }
 
 /**

@@ -343,3 +343,16 @@ function classifyStartFailure(error: NodeJS.ErrnoException | undefined, cwd: str
 function isDirectory(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
 }
+
+/** Resolves when a child accepts more input, has closed its input, or has exited. */
+export function waitForDrain(stdin: Writable, exited?: Promise<unknown>): Promise<void> {
+  if (!stdin.writableNeedDrain || stdin.destroyed) return Promise.resolve();
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      stdin.off('drain', finish).off('close', finish);
+      resolve();
+    };
+    stdin.on('drain', finish).on('close', finish);
+    void exited?.then(finish);
+  });
+}

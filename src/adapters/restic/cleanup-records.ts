@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { nullIfMissing } from '../files/errno.ts';
 
 const RUN_FILE = /^begun-([0-9a-f]{32})$/;
 const UNNEEDED_FILE = /^unneeded-([0-9a-f]{64})$/;
@@ -87,18 +88,10 @@ export class CleanupRecords {
   }
 
   async #listFiles(): Promise<readonly string[]> {
-    return await readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return [];
-      throw error;
-    });
+    return (await readdir(this.#directory).catch(nullIfMissing)) ?? [];
   }
 }
 
 async function readRecord(path: string): Promise<string | null> {
-  try {
-    return (await readFile(path, 'utf8')).slice(0, MAX_BYTES);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw error;
-  }
+  return (await readFile(path, 'utf8').catch(nullIfMissing))?.slice(0, MAX_BYTES) ?? null;
 }

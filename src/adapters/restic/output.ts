@@ -1,6 +1,7 @@
 // Reads restic's output and interprets its exit codes and error messages.
 import type { Readable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
+import { parseJson } from '../../core/json.ts';
 import { ProcessError } from '../process/run.ts';
 
 export const EXIT_NO_REPOSITORY = 10;
@@ -25,13 +26,9 @@ export const extractLastErrors = (stderr: string): string[] =>
 /** Extracts the message from a line of stderr, which is JSON when restic runs with `--json`. */
 function extractMessage(line: string): string {
   if (!line.startsWith('{')) return line.trim();
-  try {
-    const value: unknown = JSON.parse(line);
-    const message = getField(getField(value, 'error'), 'message') ?? getField(value, 'message');
-    return typeof message === 'string' ? message.trim() : line;
-  } catch {
-    return line;
-  }
+  const value = parseJson(line);
+  const message = getField(getField(value, 'error'), 'message') ?? getField(value, 'message');
+  return typeof message === 'string' ? message.trim() : line;
 }
 
 export const resticCancelledFault = (signal: AbortSignal): Fault =>

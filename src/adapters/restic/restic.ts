@@ -2,9 +2,8 @@
 // success, and restic's own statistics are not relied on. restic reads the password file itself, so the password never
 // enters this process.
 import { hostname as hostName } from 'node:os';
-import type { Writable } from 'node:stream';
 import { Fault } from '../../core/fault.ts';
-import { cleanEnvironment, type Programs, type StreamedChild } from '../process/run.ts';
+import { cleanEnvironment, type Programs, type StreamedChild, waitForDrain } from '../process/run.ts';
 import {
   DAMAGED_PATTERN,
   EXIT_LOCKED,
@@ -389,16 +388,4 @@ export class Restic {
 function requireSnapshotId(id: string): string {
   if (!ID.test(id)) throw new Error(`invalid snapshot ID ${JSON.stringify(id)}: expected 64 hex digits`);
   return id;
-}
-
-/** Resolves when the stream accepts more input or has closed. */
-function waitForDrain(stdin: Writable): Promise<void> {
-  if (!stdin.writableNeedDrain || stdin.destroyed) return Promise.resolve();
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      stdin.off('drain', finish).off('close', finish);
-      resolve();
-    };
-    stdin.on('drain', finish).on('close', finish);
-  });
 }

@@ -2,6 +2,7 @@
 // is returned. Format: getsops/sops, aes/cipher.go and sops.go.
 import { isUtf8 } from 'node:buffer';
 import { createDecipheriv, createHash, timingSafeEqual } from 'node:crypto';
+import { isMap } from '../../core/json.ts';
 import { detectSopsFormat, SOPS_VALUE_PREFIX } from '../../core/spec/encrypted-file.ts';
 import { MAX_VALUES, type SopsComment, type SopsDocument, SopsError, type Span } from './sops-document.ts';
 import { parseSopsDotenv, parseSopsIni } from './sops-lines.ts';
@@ -51,7 +52,7 @@ export function readSops(path: string, bytes: Uint8Array): SopsFile {
   if (document.values.length + document.comments.length > MAX_VALUES)
     throw new SopsError(`it has more than ${MAX_VALUES} values`);
   const { metadata } = document;
-  if (!isObject(metadata)) throw new SopsError('it has no `sops` section, so it is not encrypted');
+  if (!isMap(metadata)) throw new SopsError('it has no `sops` section, so it is not encrypted');
   const { mac, lastmodified } = metadata;
   if (typeof mac !== 'string' || typeof lastmodified !== 'string') throw new SopsError('it has no MAC');
 
@@ -84,12 +85,11 @@ export function readSops(path: string, bytes: Uint8Array): SopsFile {
 function listAgeKeys(metadata: Readonly<Record<string, unknown>>): readonly SealedKey[] {
   const groups: readonly unknown[] = Array.isArray(metadata['key_groups']) ? metadata['key_groups'] : [];
   if (groups.length > 1) throw new SopsError('its key is split over several key groups, which is not supported');
-  const entries = (isObject(groups[0]) ? groups[0] : metadata)['age'];
+  const entries = (isMap(groups[0]) ? groups[0] : metadata)['age'];
   if (!Array.isArray(entries) || entries.length === 0)
     throw new SopsError('it is not encrypted to any age recipient (PGP and key services are not supported)');
   return entries.slice(0, MAX_KEYS).map((entry: unknown) => {
-    if (!isObject(entry) || typeof entry['enc'] !== 'string')
-      throw new SopsError('its list of age recipients is damaged');
+    if (!isMap(entry) || typeof entry['enc'] !== 'string') throw new SopsError('its list of age recipients is damaged');
     return { recipient: String(entry['recipient'] ?? ''), sealed: entry['enc'] };
   });
 }
@@ -164,6 +164,3 @@ function replaceSpans(text: string, replacements: readonly Replacement[]): strin
   }
   return result + text.slice(copied);
 }
-
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -4,6 +4,7 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { readAtMost } from '../../core/async/read-at-most.ts';
 import { Fault } from '../../core/fault.ts';
+import { isMap, parseJsonMap } from '../../core/json.ts';
 import { isTlsErrorCode } from '../docker/api/tls.ts';
 import { readCaFile } from '../http/credential-files.ts';
 
@@ -132,14 +133,7 @@ function readCa(path: string): Promise<string> {
   );
 }
 
-function parseBody(text: string): VaultResponse['body'] {
-  try {
-    const value: unknown = text === '' ? {} : JSON.parse(text);
-    return isObject(value) ? value : null;
-  } catch {
-    return null;
-  }
-}
+const parseBody = (text: string): VaultResponse['body'] => (text === '' ? {} : parseJsonMap(text));
 
 function parseAddress(text: string): URL {
   let url: URL;
@@ -156,10 +150,7 @@ function parseAddress(text: string): URL {
 
 /** Formats the server's error messages as a suffix of limited length, or returns '' if there are none. */
 export function formatServerErrors(body: unknown): string {
-  const errors = isObject(body) ? body['errors'] : undefined;
+  const errors = isMap(body) ? body['errors'] : undefined;
   if (!Array.isArray(errors) || errors.length === 0) return '';
   return `: ${errors.map(String).join('; ').replace(/\s+/g, ' ').slice(0, 200)}`;
 }
-
-export const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);

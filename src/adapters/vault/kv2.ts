@@ -1,16 +1,11 @@
 // Stores secrets in the KV v2 engine of OpenBao or HashiCorp Vault. Only a 404 from the engine itself means that a
 // secret is missing. Treating other failures that way would regenerate secrets that merely could not be read.
 import { Fault } from '../../core/fault.ts';
+import { isMap } from '../../core/json.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';
 import { generateSecret } from './generate.ts';
-import {
-  formatServerErrors,
-  isObject,
-  openVaultClient,
-  type VaultConnection,
-  type VaultResponse,
-} from './http-client.ts';
+import { formatServerErrors, openVaultClient, type VaultConnection, type VaultResponse } from './http-client.ts';
 import { checkKey, checkScope } from './names.ts';
 
 export interface Kv2Input extends VaultConnection {
@@ -128,7 +123,7 @@ export function openKv2(input: Kv2Input): Vault {
     const version = Number(body?.data?.metadata?.version ?? 0) || 0;
     if (status === 404) return { value: null, version };
     const fields = body?.data?.data;
-    if (!isObject(fields))
+    if (!isMap(fields))
       throw new Fault('VAULT_UNREACHABLE', `the vault at ${client.origin} did not return a KV v2 secret for ${path}`);
     const value = fields['value'];
     if (typeof value !== 'string' || value === '')

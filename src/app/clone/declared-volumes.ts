@@ -1,4 +1,5 @@
 // Reads a stack's named volumes from a clone, to show what a purge would delete.
+import { isMap } from '../../core/json.ts';
 import { parseDocument } from '../../core/spec/yaml.ts';
 import { decodeUtf8 } from '../../core/trust/policy/policy-file.ts';
 import type { Clone, CloneFile } from '../../ports/clone.ts';
@@ -26,9 +27,6 @@ function parseDeclaredVolumes(stack: string, { path, bytes }: CloneFile, isInHea
   }
   return { names, isInHead };
 }
-
-const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /**
  * Reads the named volumes from a stack's Compose file, in HEAD or else in the last commit that had it. Returns null

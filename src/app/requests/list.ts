@@ -1,5 +1,5 @@
 // Lists requests with their state and signatures.
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import type { Discard } from '../../core/request/discard.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { Request as SignedRequest } from '../../core/spec/kinds/request.ts';
@@ -76,23 +76,13 @@ export async function listRequests(
 
 async function findDiscards(ctx: OperationContext, request: SignedRequest): Promise<readonly Discard[] | null> {
   const { listRequestDiscards } = await import('../../operations/requests/request-discards.ts');
-  try {
-    return await listRequestDiscards(ctx, request, new AbortController().signal);
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
+  return listRequestDiscards(ctx, request, new AbortController().signal).catch(ignoreFault);
 }
 
 /** The archive of a finished request may have been removed. For a pending one, `discards` reports the failure. */
 async function findPartialArchives(ctx: OperationContext, request: SignedRequest): Promise<readonly PartialArchive[]> {
   const { listPartialArchives } = await import('../../operations/requests/request-omissions.ts');
-  try {
-    return await listPartialArchives(ctx.deps, request);
-  } catch (error) {
-    if (error instanceof Fault) return [];
-    throw error;
-  }
+  return (await listPartialArchives(ctx.deps, request).catch(ignoreFault)) ?? [];
 }
 
 async function readStoredDiscards(ctx: OperationContext, id: string): Promise<readonly Discard[] | null> {

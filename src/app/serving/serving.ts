@@ -1,5 +1,4 @@
 // The service that the HTTP API needs besides those of the CLI.
-
 import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';

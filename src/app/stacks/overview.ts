@@ -1,6 +1,6 @@
 // Describes a stack's deployed commit, its problem and its place among the other stacks, without using the engine.
 
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Condition } from '../../core/status/condition.ts';
@@ -39,17 +39,12 @@ function listRelations(stack: LoadedStack): ReadonlyMap<string, readonly string[
   return new Map(providers.map((provider) => [provider, listKeys(provider)]));
 }
 
-/** The stored status must be shown even if git cannot be read. */
-function ignoreFault(error: unknown): null {
-  if (error instanceof Fault) return null;
-  throw error;
-}
-
 /** Throws NOT_FOUND for an unknown stack. */
 export async function getOverview(ctx: OperationContext, { stack }: StackInput): Promise<StackOverview> {
   const { store, source } = ctx.deps;
   const applied = store.applied(stack);
   if (!applied && store.conditions(stack).length === 0) await requireStack(ctx, stack);
+  // The stored status must be shown even if git cannot be read.
   const commit = applied && (await source.commit(applied.revision).catch(ignoreFault));
   const stacks = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks;
   const unrestored = findUnrestoredReplicas(ctx);

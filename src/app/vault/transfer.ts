@@ -1,6 +1,7 @@
 // Transfers secrets between scopes, and between vaults, encrypted with age.
 
 import { Fault } from '../../core/fault.ts';
+import { parseJsonMap } from '../../core/json.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Envelope, Scope } from '../../ports/vault.ts';
 import { notifyController } from '../system/controller-link.ts';
@@ -121,12 +122,7 @@ interface VaultExport {
 
 /** Throws SECRET_REFUSED for anything but a valid export. The error never quotes the input. */
 function parseExport(text: string): VaultExport['secrets'] {
-  let parsed: Partial<VaultExport> | null = null;
-  try {
-    parsed = JSON.parse(text) as Partial<VaultExport> | null;
-  } catch {
-    // The check below rejects invalid JSON, without the parser's message, which could quote a secret.
-  }
+  const parsed: Partial<VaultExport> | null = parseJsonMap(text);
   const { secrets } = parsed ?? {};
   const isValidSecret = (secret: Partial<VaultExport['secrets'][number]> | null): boolean =>
     typeof secret?.key === 'string' &&

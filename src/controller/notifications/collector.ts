@@ -1,4 +1,5 @@
 // Turns the current state and the new events into messages, and stores them with the cursor in one transaction.
+import { waitAtMost } from '../../core/async/race.ts';
 import { getErrorMessage } from '../../core/fault.ts';
 import { clear, type Draft, type Finding, failing, type Problem, toProblemKey } from '../../core/notify/problem.ts';
 import { type Dispatch, type Recipient, trackProblems } from '../../core/notify/track-problems.ts';
@@ -10,7 +11,6 @@ import { createNotification } from '../../operations/notify/create-notification.
 import { MAX_AGE_MS, MAX_QUEUED, type Outbox } from '../../operations/notify/outbox.ts';
 import type { Nodes } from '../nodes.ts';
 import type { ControllerScope } from '../scope.ts';
-import { waitAtMost } from '../wait.ts';
 import type { Observation } from './observation.ts';
 import { observeBackups, observeReplicas } from './observe-backups.ts';
 import { observeFleet } from './observe-fleet.ts';

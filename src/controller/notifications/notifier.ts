@@ -1,9 +1,9 @@
 // Runs notifications beside the reconcile loop, which never waits for them. Each receiver is served independently.
+import { waitAtMost } from '../../core/async/race.ts';
 import { plural } from '../../core/plural.ts';
 import { Outbox } from '../../operations/notify/outbox.ts';
 import { registerReceivers } from '../../operations/notify/register-receivers.ts';
 import type { ControllerScope } from '../scope.ts';
-import { waitAtMost } from '../wait.ts';
 import { poll } from '../watch/poll.ts';
 import { type Channel, Collector, type CollectorOptions } from './collector.ts';
 import { Delivery } from './delivery.ts';

@@ -1,3 +1,4 @@
+// Compares a service with its containers: which to keep, create, recreate or remove.
 import type { DesiredService } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause, Change } from './change.ts';

@@ -1,5 +1,6 @@
 // Reads the Compose files of a checkout far enough to tell projects from fragments. Compose itself interprets them later.
 
+import { asMap } from '../json.ts';
 import { evaluateEnvFile } from '../render/interpolation.ts';
 import { splitEnvList } from '../spec/dotenv.ts';
 import { isRemote, type Reference, scanCompose } from '../spec/load/compose/scan.ts';
@@ -16,9 +17,6 @@ const TOP_LEVEL_KEY = /^(?:version|name|include|services|networks|volumes|config
 type YamlMap = Readonly<Record<string, unknown>>;
 
 export const isOverrideFile = (path: string): boolean => OVERRIDE_FILES.some((name) => name === basename(path));
-
-export const asMap = (value: unknown): YamlMap =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
 
 export interface ComposeFile {
   readonly documents: readonly YamlMap[];

@@ -1,9 +1,9 @@
 // Chooses the `discover` entries of fleet.yaml.
 
+import { asMap } from '../json.ts';
 import { matchGlob } from '../spec/glob.ts';
 import { Glob } from '../spec/kinds/common.ts';
 import { Fleet } from '../spec/kinds/fleet.ts';
-import { asMap } from './compose-files.ts';
 
 const MAX_ENTRIES = Number(asMap(Fleet.properties.discover).maxItems);
 const VALID_GLOB = new RegExp(String(asMap(Glob).pattern));

@@ -1,4 +1,5 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
+import { asMap, isMap } from '../json.ts';
 import { isWithin } from '../paths.ts';
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
@@ -6,7 +7,7 @@ import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts
 import { type Parsed, parseDocuments } from '../spec/yaml.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { getUrlTail } from './checkout.ts';
-import { asMap, type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
+import { type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { isExample } from './find-projects.ts';
 import { type Project, type SkippedFile, toNodeName } from './project.ts';
 
@@ -31,7 +32,6 @@ type Config = Readonly<Record<string, unknown>>;
 const CONFIG_NAMES = ['.doco-cd.yaml', '.doco-cd.yml'];
 const isString = (value: unknown): value is string => typeof value === 'string';
 const isStringList = (value: unknown): value is string[] => Array.isArray(value) && value.every(isString);
-const isMap = (value: unknown): boolean => asMap(value) === value;
 const isSwitch = (value: unknown): boolean => typeof value === 'boolean' || isMap(value);
 const isEnabled = (value: unknown): boolean => value === true || asMap(value).enabled === true;
 const isVariableMap = (value: unknown): boolean =>

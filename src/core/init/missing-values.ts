@@ -1,7 +1,8 @@
 // Lists what projects need that git does not hold. Only variable names and paths are reported.
+import { asMap } from '../json.ts';
 import { findUnset, interpolate } from '../render/interpolation.ts';
 import { dirname, join, resolvePath } from '../spec/repository-path.ts';
-import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { ComposeFiles } from './compose-files.ts';
 import { getProjectId, type Project } from './project.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 

@@ -1,10 +1,11 @@
 // Plans `windlass init` for a repository that already has Compose projects: the files to write and the notes to print.
+import { asMap } from '../json.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import { matchGlobs } from '../spec/glob.ts';
 import { basename, dirname, join } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { type Checkout, getUrlTail } from './checkout.ts';
-import { asMap, ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
+import { ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
 import { chooseDiscoverGlobs } from './discover-globs.ts';
 import { importDocoCd, type UnsupportedField } from './doco-cd.ts';
 import { findProjects } from './find-projects.ts';

@@ -1,8 +1,9 @@
 // Reads the Stack documents that a repository already has, and writes those that its other projects need.
 import { posix } from 'node:path';
 import { stringify } from 'yaml';
+import { asMap } from '../json.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
-import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { ComposeFiles } from './compose-files.ts';
 import type { Project } from './project.ts';
 
 export const formatDocument = (kind: 'Fleet' | 'Stack', fields: object): string =>

@@ -1,9 +1,10 @@
 // Converts SwarmCD's stacks.yaml into projects, and reports everything that has no equivalent.
+import { asMap } from '../json.ts';
 import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { type Parsed, type Path, parseDocuments } from '../spec/yaml.ts';
 import { getUrlTail } from './checkout.ts';
-import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { ComposeFiles } from './compose-files.ts';
 import type { UnsupportedField } from './doco-cd.ts';
 import { isExample } from './find-projects.ts';
 import type { Project } from './project.ts';

@@ -1,8 +1,9 @@
 // Recognises the projects that are written for `docker stack deploy`, and works out their stack names.
+import { asMap } from '../json.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname } from '../spec/repository-path.ts';
 import { findSwarmOnlyKeys } from '../swarm/translate/swarm-only-keys.ts';
-import { asMap, type ComposeFiles } from './compose-files.ts';
+import type { ComposeFiles } from './compose-files.ts';
 import { listDeployCommands } from './deploy-commands.ts';
 import type { Project, SkippedFile } from './project.ts';
 

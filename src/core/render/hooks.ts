@@ -3,6 +3,7 @@
 import { flattenActions, type HookAction } from '../hook/action.ts';
 import { type HttpCall, type JobSpec, toJobSpec } from '../hook/job.ts';
 import { type ActionLists, planActions } from '../hook/plan-actions.ts';
+import { isMap } from '../json.ts';
 import { type Diagnostic, type Place, sortDiagnostics } from '../spec/diagnostic.ts';
 import { WITHOUT_CONTROLS } from '../spec/kinds/common.ts';
 import { type Action, checkHookUrl, type HookPhase } from '../spec/kinds/hooks.ts';
@@ -31,9 +32,6 @@ export interface RenderedHooks {
 
 type YamlMap = Readonly<Record<string, unknown>>;
 type RenderValue = (text: string, name: string) => string;
-
-const isMap = (value: unknown): value is YamlMap =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Lists the actions of a phase in order: the app's, the stack's, then those implied by backup.yaml. */
 export function listDeclaredActions(

@@ -1,7 +1,7 @@
 // The resolve stage that points mount sources at the overlay.
 import { createHash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
-import { Fault } from '../../core/fault.ts';
+import { ignoreCodes } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { listMountSources, type MountSource, rewriteMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { OverlayContent } from '../../core/render/project-context.ts';
@@ -152,12 +152,7 @@ async function fingerprintFile(
 
 /** Null for a file that the engine can mount but Windlass may not read. */
 async function readContent({ hostFiles }: Dependencies, location: string): Promise<Uint8Array | null> {
-  try {
-    return await hostFiles.read(location, MAX_CONTENT_BYTES);
-  } catch (error) {
-    if (error instanceof Fault && ['HOST_FILE_REFUSED', 'HOST_FILE_UNREADABLE'].includes(error.code)) return null;
-    throw error;
-  }
+  return hostFiles.read(location, MAX_CONTENT_BYTES).catch(ignoreCodes('HOST_FILE_REFUSED', 'HOST_FILE_UNREADABLE'));
 }
 
 const isFromArchive = ({ source }: Dependencies, { snapshot }: ResolveRequest): boolean =>

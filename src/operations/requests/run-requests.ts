@@ -1,5 +1,5 @@
 // Evaluates the requests at a branch tip, then claims and runs the authorised ones, each at most once.
-import { Fault } from '../../core/fault.ts';
+import { ignoreFault } from '../../core/fault.ts';
 import type { RequestSnapshot } from '../../core/request/lifecycle.ts';
 import type { OperationContext } from '../context.ts';
 import { loadTrustSnapshot } from '../trust/trust-snapshot.ts';
@@ -44,7 +44,7 @@ export async function runRequests(
     // The previous operation may have taken hours, and the next request may have been rejected in the meantime.
     if (host.getTip() !== tip) break;
     if (isStale) {
-      if (signal.aborted || (await fetchTip(ctx, signal)) !== tip) break;
+      if (signal.aborted || (await ctx.deps.source.fetch(signal).catch(ignoreFault)) !== tip) break;
       trust = await loadTrustSnapshot(ctx.deps, tip);
       isStale = false;
       recordAll();
@@ -70,14 +70,4 @@ export async function runRequests(
   reportRemovedRequests(ctx, trust, report);
   reportIgnoredFiles(ctx, trust, report);
   return { ran, messages: lines };
-}
-
-/** Returns null if the fetch fails. */
-async function fetchTip({ deps }: OperationContext, signal: AbortSignal): Promise<string | null> {
-  try {
-    return await deps.source.fetch(signal);
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
 }

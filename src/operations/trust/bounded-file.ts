@@ -1,5 +1,5 @@
 // Reads a policy or request file from git with a size limit.
-import { Fault } from '../../core/fault.ts';
+import { ignoreCodes } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 
 /** The size limit for policy and request files. */
@@ -8,10 +8,5 @@ export const OVERSIZED_FILE = new Uint8Array(MAX_FILE_BYTES + 1);
 
 /** Returns an oversized placeholder instead of throwing, so that validation reports only this file as too large. */
 export async function readBoundedFile(deps: Dependencies, oid: string): Promise<Uint8Array> {
-  try {
-    return await deps.source.blob(oid, MAX_FILE_BYTES + 1);
-  } catch (error) {
-    if (error instanceof Fault && error.code === 'GIT_TOO_LARGE') return OVERSIZED_FILE;
-    throw error;
-  }
+  return (await deps.source.blob(oid, MAX_FILE_BYTES + 1).catch(ignoreCodes('GIT_TOO_LARGE'))) ?? OVERSIZED_FILE;
 }

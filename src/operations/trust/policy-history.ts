@@ -1,6 +1,5 @@
 // Finds the policy version in effect at each commit, so that a permission is only usable after the commit that grants
 // it.
-
 import { computeBlobOid } from '../../core/blob-oid.ts';
 import {
   findPolicySignatures,

@@ -1,5 +1,6 @@
 // Declares the parameters of a route, and validates a request's query or JSON body against them.
 import { Fault } from '../../core/fault.ts';
+import { parseJsonMap } from '../../core/json.ts';
 
 export interface Parameter<Value> {
   readonly description: string;
@@ -107,13 +108,7 @@ export function parseQuery<Declared extends Parameters>(
 
 /** An empty body counts as an empty object. */
 export function parseBody<Declared extends Parameters>(declared: Declared, body: string): ValuesOf<Declared> {
-  let given: unknown = null;
-  try {
-    given = body.trim() === '' ? {} : JSON.parse(body);
-  } catch {
-    // The parser's message quotes the body.
-  }
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw new Fault('USAGE', 'the request body must be a JSON object');
-  return parseValues(declared, given as Record<string, unknown>, 'field');
+  const given = body.trim() === '' ? {} : parseJsonMap(body);
+  if (given === null) throw new Fault('USAGE', 'the request body must be a JSON object');
+  return parseValues(declared, given, 'field');
 }

@@ -5,8 +5,9 @@ import { type FileHandle, mkdir, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
+import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
 import { collectBuffers } from '../../process/collect-buffers.ts';
-import { asArchiveFault, getErrnoCode, throwIfCancelled } from '../archive-fault.ts';
+import { asArchiveFault, throwIfCancelled } from '../archive-fault.ts';
 import { untilAborted } from '../until-aborted.ts';
 
 const READ_BYTES = 512 * 1024;
@@ -100,13 +101,8 @@ export async function syncFolder(folder: string): Promise<void> {
 
 /** Returns null if the file does not exist. */
 export async function readBoundedFile(path: string, maxBytes: number): Promise<Uint8Array | null> {
-  let file: FileHandle;
-  try {
-    file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  } catch (error) {
-    if (getErrnoCode(error) === 'ENOENT') return null;
-    throw error;
-  }
+  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(nullIfMissing);
+  if (file === null) return null;
   try {
     const stats = await file.stat();
     if (!stats.isFile() || stats.size > maxBytes)

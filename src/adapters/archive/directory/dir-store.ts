@@ -21,7 +21,8 @@ import type {
   CollectedBlobs,
   StoredManifest,
 } from '../../../ports/archive-store.ts';
-import { asArchiveFault, getErrnoCode, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
+import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
+import { asArchiveFault, isReadOnlyError, throwIfCancelled } from '../archive-fault.ts';
 import { withStoreLock } from '../store-lock.ts';
 import {
   assertNotGroupMember,
@@ -284,19 +285,12 @@ export class DirStore implements ArchiveStore {
   }
 
   async #listIds(): Promise<readonly string[]> {
-    const names = await readdir(this.#manifests).catch((error: unknown) => {
-      // Only a missing directory means that the store is empty. Any other error leaves its content unknown.
-      if (getErrnoCode(error) === 'ENOENT') return [];
-      throw error;
-    });
+    const names = (await readdir(this.#manifests).catch(nullIfMissing)) ?? [];
     return names.flatMap((name) => (/^[0-9a-f]{64}\.json$/.test(name) ? [name.slice(0, 64)] : []));
   }
 
   async #readSummary(id: string): Promise<ArchiveStoreEntry | null> {
-    const stats = await stat(this.#manifestPath(id), { bigint: true }).catch((error: unknown) => {
-      if (getErrnoCode(error) === 'ENOENT') return null;
-      throw error;
-    });
+    const stats = await stat(this.#manifestPath(id), { bigint: true }).catch(nullIfMissing);
     // The archive was removed after the directory was listed.
     if (stats === null) return null;
     const version = `${stats.ino} ${stats.size} ${stats.ctimeNs}`;

@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { getErrnoCode } from '../archive-fault.ts';
+import { getErrnoCode, nullIfMissing } from '../../files/errno.ts';
 import { type HeldLock, tryLock } from '../store-lock.ts';
 
 const FOLDER_NAME = /^w-[0-9a-f]{24}$/;
@@ -56,11 +56,7 @@ export class WriterFolder {
       if (!FOLDER_NAME.test(name)) continue;
       for (const digest of await listFolder(join(this.#incoming, name))) {
         if (!DIGEST.test(digest)) continue;
-        const stats = await stat(join(this.#incoming, name, digest)).catch((error: unknown) => {
-          // A missing marker was just released. After any other error the blob may still be needed.
-          if (getErrnoCode(error) === 'ENOENT') return null;
-          throw error;
-        });
+        const stats = await stat(join(this.#incoming, name, digest)).catch(nullIfMissing);
         if (stats !== null && nowMs - stats.mtimeMs < MARKER_TTL_MS) retained.add(digest);
       }
     }
@@ -107,12 +103,7 @@ export class WriterFolder {
 }
 
 async function listFolder(folder: string): Promise<readonly string[]> {
-  try {
-    return await readdir(folder);
-  } catch (error) {
-    if (getErrnoCode(error) === 'ENOENT') return [];
-    throw error;
-  }
+  return (await readdir(folder).catch(nullIfMissing)) ?? [];
 }
 
 /** Awaits a removal, and returns false if the file did not exist. */

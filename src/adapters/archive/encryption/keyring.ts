@@ -1,7 +1,7 @@
 // Loads and extends the keys of an encrypted store. Objects are encrypted to a store key, and key files in the store
 // hold the store keys, encrypted to the recipients. Key files are only ever added, so no writer can lose another's key.
 import { randomBytes } from 'node:crypto';
-import { Fault } from '../../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../../core/fault.ts';
 import { decryptWithAge, deriveAgeRecipient, encryptWithAge, generateAgeIdentity } from '../../vault/age.ts';
 import type { AgeIdentitySource } from '../../vault/identity.ts';
 import type { RemoteObjects } from '../remote/remote-objects.ts';
@@ -185,10 +185,7 @@ export class Keyring {
 
   /** Returns null if the file is damaged or encrypted to other recipients. */
   async #openKeyFile(key: string, controllerKey: string): Promise<OpenedKeyFile | null> {
-    const bytes = await this.#objects.read(key, MAX_KEY_FILE_BYTES).catch((error: unknown) => {
-      if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
-      throw error;
-    });
+    const bytes = await this.#objects.read(key, MAX_KEY_FILE_BYTES).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     if (bytes === null) return null;
     const plain = await decryptWithAge([controllerKey], Buffer.from(bytes).toString('latin1')).catch(() => null);
     const file = plain === null ? null : parseKeyFile(Buffer.from(plain).toString('latin1'), controllerKey);

@@ -11,7 +11,7 @@ import {
 } from '../../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../../core/archive/payload.ts';
 import { forEachConcurrently } from '../../../core/async/concurrency.ts';
-import { asFault, Fault } from '../../../core/fault.ts';
+import { asFault, Fault, ignoreCodes } from '../../../core/fault.ts';
 import type {
   ArchiveIntegrity,
   ArchiveStore,
@@ -433,7 +433,4 @@ function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {
   return classifyReadError(fault);
 }
 
-function ignoreDamaged(error: unknown): null {
-  if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
-  throw error;
-}
+const ignoreDamaged = ignoreCodes('ARCHIVE_DAMAGED');

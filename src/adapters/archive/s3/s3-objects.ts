@@ -1,6 +1,6 @@
 // Stores remote objects in an S3 bucket. Every request body is signed with its SHA-256, which the server verifies.
 import type { BlobRef } from '../../../core/archive/manifest.ts';
-import { Fault } from '../../../core/fault.ts';
+import { ignoreCodes } from '../../../core/fault.ts';
 import { MAX_LISTED_KEYS, type RemoteObjectInfo, type RemoteObjects, type Upload } from '../remote/remote-objects.ts';
 import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from '../remote/retry.ts';
 import type { S3Config } from './s3-client.ts';
@@ -124,10 +124,7 @@ export class S3Objects implements RemoteObjects {
   /** Overwrites an existing blob only if it is damaged. */
   async #putSmallBlob(key: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     if (await this.create(key, bytes, signal)) return;
-    const existing = await this.read(key, bytes.length).catch((error: unknown) => {
-      if (error instanceof Fault && error.code === 'ARCHIVE_DAMAGED') return null;
-      throw error;
-    });
+    const existing = await this.read(key, bytes.length).catch(ignoreCodes('ARCHIVE_DAMAGED'));
     if (existing === null || Buffer.compare(existing, bytes) !== 0) await this.#put(key, bytes, signal);
   }
 

@@ -4,8 +4,10 @@ import http from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
+import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
+import { parseJsonMap } from '../../../core/json.ts';
 import { classifyEngineError } from '../engine-errors.ts';
 import { isOlderVersion } from '../older-version.ts';
 import {
@@ -273,14 +275,6 @@ export function toAbortFault(signal: AbortSignal): Fault {
   return new Fault(code, code === 'CANCELLED' ? 'cancelled' : 'the Docker operation timed out', { cause: reason });
 }
 
-export function raceAbort<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = () => reject(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
-}
-
 function encodeBody(body: unknown): { readonly payload: Buffer | undefined; readonly type: string | null } {
   if (body === undefined) return { payload: undefined, type: null };
   if (Buffer.isBuffer(body)) return { payload: body, type: 'application/x-tar' };
@@ -314,10 +308,6 @@ function parseJson<T>(body: Buffer, path: string): T {
 }
 
 function extractErrorMessage(text: string): string {
-  try {
-    const { message } = JSON.parse(text) as { message?: unknown };
-    return typeof message === 'string' ? message.trim() : text.trim();
-  } catch {
-    return text.trim();
-  }
+  const message = parseJsonMap(text)?.['message'];
+  return (typeof message === 'string' ? message : text).trim();
 }

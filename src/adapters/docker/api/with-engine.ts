@@ -1,6 +1,7 @@
 // Runs a program that connects to the engine by itself under the same rules as an API call.
+import { raceAbort } from '../../../core/async/race.ts';
 import type { EngineIdentity } from '../../../ports/node-connection.ts';
-import { raceAbort, toAbortFault } from './client.ts';
+import { toAbortFault } from './client.ts';
 import { createUnreachableFault, type EngineGate, type EngineHost } from './endpoint.ts';
 
 /** Waits for the connection, and aborts the signal of `work` if the link goes silent. */

@@ -1,4 +1,6 @@
 // Coalesces concurrent calls into one run, which is cancelled when no caller waits for it any more.
+import { raceAbort } from '../../../core/async/race.ts';
+
 interface SharedRun<Result> {
   readonly promise: Promise<Result>;
   readonly controller: AbortController;
@@ -22,13 +24,9 @@ export class CoalescedCall<Result> {
     signal?.throwIfAborted();
     const run = this.#join();
     run.waiting += 1;
-    const aborted = Promise.withResolvers<never>();
-    const onAbort = (): void => aborted.reject(signal?.reason);
-    signal?.addEventListener('abort', onAbort, { once: true });
     try {
-      return await Promise.race([run.promise, aborted.promise]);
+      return await (signal ? raceAbort(run.promise, signal) : run.promise);
     } finally {
-      signal?.removeEventListener('abort', onAbort);
       run.waiting -= 1;
       if (run.waiting === 0) run.controller.abort(signal?.reason);
     }

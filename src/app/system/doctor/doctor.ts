@@ -1,15 +1,19 @@
 // Runs every installation check. A failed check does not stop the others.
 
+import { toSafeLine } from '../../../core/escape-text.ts';
+import { getStatusRef, STATUS_STALE_MS } from '../../../core/published/document.ts';
+import { formatAge } from '../../../core/status/format-condition.ts';
 import { ArchiveCatalog } from '../../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../../operations/context.ts';
+import type { Dependencies } from '../../../operations/dependencies.ts';
+import type { Forge } from '../../../ports/forge.ts';
+import type { StatusWriter } from '../../../ports/status-ref.ts';
 import type { Call } from '../../call.ts';
 import { checkBackups } from './backup-check.ts';
-import { type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
+import { CheckFailure, type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
-import { checkForge } from './forge-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
-import { checkStatus } from './status-check.ts';
 
 export async function runDoctor(ctx: OperationContext, { signal }: Call): Promise<readonly CheckResult[]> {
   const { doctorChecks, listStores } = await import('./checks.ts');
@@ -51,4 +55,41 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   await check('locks', 'run `windlass unlock STACK`', () => doctorChecks.locks(ctx));
   await check('controller', '', () => doctorChecks.controller(ctx));
   return results;
+}
+
+/** Reports whether the forge's token can read the repository, and whether its user may write to it. */
+async function checkForge(forge: Forge, signal: AbortSignal): Promise<string> {
+  const { user, canWrite } = await forge.checkAccess(signal);
+  const account = user === null ? 'the token' : toSafeLine(user);
+  if (canWrite === false)
+    throw new CheckFailure(
+      `${account} can read ${forge.repository}, but may not set commit statuses`,
+      "give the token's user write access to the repository (the role Developer on GitLab)",
+    );
+  return `${account} can read the pull requests of ${forge.repository} on ${forge.kind}`;
+}
+
+const CHECK = 'status';
+const ACCESS_HELP = 'give sources[].status a credential that may push to the repository';
+
+/** Checks that the status document can be published, and shows the key that clones pin. */
+async function checkStatus(deps: Dependencies, writer: StatusWriter, signal: AbortSignal): Promise<CheckResult> {
+  const { getStatusIdentity } = await import('../../../operations/published/collect-status.ts');
+  const ref = getStatusRef(getStatusIdentity(deps));
+  let target: string;
+  try {
+    target = `${ref}, signed by ${writer.fingerprint()}`;
+    await writer.probe(ref, signal);
+  } catch (error) {
+    return { ...toFailedCheck(CHECK, error, ''), help: ACCESS_HELP };
+  }
+  const { pushed = null, failure = null } = deps.state.source.statusPublication.get() ?? {};
+  const nowMs = deps.clock.nowMs();
+  if (failure !== null) {
+    const says = `failing for ${formatAge(nowMs - failure.sinceMs)}: ${failure.message}`;
+    return { check: CHECK, ok: false, says, help: `${ACCESS_HELP}, then run \`windlass reconcile --all\`` };
+  }
+  const says = `${target}; ${pushed === null ? 'not published yet' : `published ${formatAge(nowMs - pushed.atMs)} ago`}`;
+  if (pushed !== null && nowMs - pushed.atMs <= STATUS_STALE_MS) return { check: CHECK, ok: true, says, help: '' };
+  return { check: CHECK, ok: true, warning: true, says, help: 'start the controller, or run `windlass run --once`' };
 }

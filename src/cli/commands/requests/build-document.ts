@@ -1,5 +1,6 @@
 // Builds request documents from arguments and flags. `readRequest` validates them afterwards.
 
+import { parseJson } from '../../../core/json.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Flags, listFlag, textFlag } from '../../command.ts';
@@ -44,13 +45,8 @@ function readMap<T>(flags: Flags, name: string, read: (text: string) => T): Read
 
 /** Parses the value as JSON if possible. `null`, and numbers such as `1.10` that would change, stay strings. */
 function parseVarValue(text: string): unknown {
-  try {
-    const value: unknown = JSON.parse(text);
-    if (typeof value === 'number' && String(value) !== text) return text;
-    return value === null ? text : value;
-  } catch {
-    return text;
-  }
+  const value = parseJson(text) ?? text;
+  return typeof value === 'number' && String(value) !== text ? text : value;
 }
 
 function readPorts(flags: Flags): Readonly<Record<string, readonly string[]>> | undefined {

@@ -1,5 +1,6 @@
 // Renders an app stack into one Compose file. Secrets become tokens, and errors are returned as diagnostics.
 
+import { isMap } from '../../json.ts';
 import { type Diagnostic, hasErrors, type Place, sortDiagnostics } from '../../spec/diagnostic.ts';
 import type { AppSpec } from '../../spec/kinds/app.ts';
 import { checkBackupReferences } from '../../spec/kinds/backup.ts';
@@ -43,9 +44,6 @@ export interface RenderedApp {
 }
 
 type YamlMap = Record<string, unknown>;
-
-const isMap = (value: unknown): value is YamlMap =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Collects diagnostics about one stack. */
 class DiagnosticCollector {

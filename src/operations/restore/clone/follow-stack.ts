@@ -1,5 +1,5 @@
 // Gives a stack on its new node the holds, secrets and backup times that it had, and says what git must change.
-import { Fault } from '../../../core/fault.ts';
+import { ignoreFault } from '../../../core/fault.ts';
 import type { Hold } from '../../../core/state/applied.ts';
 import { getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import type { OperationContext } from '../../context.ts';
@@ -59,10 +59,7 @@ export async function reinstateHolds(
 
 /** Returns the change that git still needs as a clause to append, or '' if git no longer declares the old copy. */
 export async function describeReplacement(ctx: OperationContext, stack: string, target: string): Promise<string> {
-  const live = await readCurrentFleet(ctx).catch((error: unknown) => {
-    if (error instanceof Fault) return null;
-    throw error;
-  });
+  const live = await readCurrentFleet(ctx).catch(ignoreFault);
   const declared = live?.fleet.stacks.get(stack);
   if (!declared) return '';
   const { place, layout } = declared;

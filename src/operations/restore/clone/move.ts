@@ -1,8 +1,7 @@
 // Moves a stack: stops the source, restores the target, then uninstalls the source. A failure restarts the source.
-import { asFault, Fault } from '../../../core/fault.ts';
+import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
-import type { LoadedFleet } from '../../../core/spec/loaded.ts';
 import type { Applied, Hold } from '../../../core/state/applied.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import { findUnfinishedRestore } from '../../../state/unfinished-restores.ts';
@@ -167,7 +166,8 @@ async function retireSource(
 ): Promise<void> {
   const { store, clock } = ctx.deps;
   deleteQuiesceRecords(ctx, stack);
-  const fleet = await readFleet(ctx);
+  // An unreadable fleet must not block the removal of the stopped source.
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
   const declared = fleet?.stacks.get(stack);
   // Any invalid file might declare the source, which would then be deployed as soon as the file is fixed.
   const isUnreadable =
@@ -191,16 +191,6 @@ async function retireSource(
   else store.putHold(stack, hold);
   const state = `uninstalled; its volumes are orphaned${help === '' ? '' : `, and git still declares it: ${help}`}`;
   save({ source: { stack, state } });
-}
-
-/** Returns null if the fleet is unreadable, which must not block the removal of the stopped source. */
-async function readFleet(ctx: OperationContext): Promise<LoadedFleet | null> {
-  try {
-    return (await readCurrentFleet(ctx))?.fleet ?? null;
-  } catch (error) {
-    if (error instanceof Fault) return null;
-    throw error;
-  }
 }
 
 /** Retries without hooks if they fail, because they may need the services that the move has stopped. */

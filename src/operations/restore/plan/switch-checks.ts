@@ -8,8 +8,9 @@ import { describeLocation, getLocationName } from '../../../ports/data-mover.ts'
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
+import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { findForeignUser } from '../swarm/restore-context.ts';
-import { findDataReach, findUnstoppableUser, isActive, listDataUsers } from '../switch/data-users.ts';
+import { findDataReach, findUnstoppableUser, listDataUsers } from '../switch/data-users.ts';
 import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts';
 import { checkRestoreSpace } from './free-space.ts';
 
@@ -36,7 +37,7 @@ export async function checkSwitch(
     ...planned.lines,
     ...(await checkCopies(ctx, plan, manifest, planned, signal)),
     ...users
-      .filter((user) => user.project !== getProjectName(plan.target) && isActive(user))
+      .filter((user) => user.project !== getProjectName(plan.target) && isActiveContainer(user))
       .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
   ];
   return { kind: 'ready', lines };
@@ -69,7 +70,7 @@ async function findStrandedUser(ctx: OperationContext, plan: RestorePlan, planne
     const user = containers.find(
       (container) =>
         container.project !== getProjectName(plan.target) &&
-        isActive(container) &&
+        isActiveContainer(container) &&
         container.mounts.some((mount) => mount.name === name),
     );
     if (user && next !== name)

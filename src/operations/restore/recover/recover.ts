@@ -1,7 +1,6 @@
 // Restores the stacks of a group archive, dependencies first. A failed stack blocks only the stacks that depend on it.
 
 import { asFault, Fault } from '../../../core/fault.ts';
-import type { Hold } from '../../../core/state/applied.ts';
 import { LOCAL_NODE } from '../../../core/state/placement.ts';
 import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { RecoverOutcome, RecoverPlan, RecoverRecord } from '../../../state/records/recover.ts';
@@ -10,6 +9,7 @@ import { listUnfinishedRestores } from '../../../state/unfinished-restores.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { findNodeOutage } from '../../runtime/node-outage.ts';
+import { getCurrentHold } from '../clone/move.ts';
 import type { RestoreOptions } from '../restore.ts';
 import { isTransientRestoreError, runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
@@ -128,9 +128,6 @@ function beginRecovery(deps: Dependencies, id: string, plan: RecoverPlan): Recov
   state.request.recoveries.put(id, record);
   return record;
 }
-
-const getCurrentHold = ({ store }: Dependencies, target: string): Hold | null =>
-  store.holds(target).find((hold) => hold.kind === 'held' && hold.service === '') ?? null;
 
 /** Keeps other deploys away from a waiting target. Once its restore has started, the restore manages the hold. */
 function holdTarget(deps: Dependencies, id: string, target: string): void {

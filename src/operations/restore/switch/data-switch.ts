@@ -12,6 +12,7 @@ import type { DataMove, DataSwitch, DataUser, SwitchTarget } from '../../../stat
 import { toVolumeKey } from '../../../state/scopes/volume.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import { putSwitchLock } from '../../guards/switch-lock.ts';
+import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
@@ -22,7 +23,6 @@ import {
   declaresData,
   findDataReach,
   findUnstoppableUser,
-  isActive,
   isHelper,
   listDataUsers,
   stopUsers,
@@ -151,7 +151,7 @@ async function runMoves(journal: RestoreJournal, list: 'moves' | 'undo', signal:
 /** A container that someone started by hand may have written to partial data, so the restore must roll back. */
 async function assertUnused(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
   const { ctx, plan } = journal;
-  const container = (await listUsers(journal, signal)).find((user) => isActive(user) && !isHelper(user));
+  const container = (await listUsers(journal, signal)).find((user) => isActiveContainer(user) && !isHelper(user));
   const started = container ? `container ${container.name}` : await findActiveUser(ctx, plan, listLiveNames(journal));
   if (started) throw new Fault('RESTORE_FAILED', `${started} was started while its data was being replaced`);
 }
@@ -200,7 +200,7 @@ async function stopDataUsers(journal: RestoreJournal, signal: AbortSignal): Prom
     const unstoppable = record.phase === 'back' ? null : findUnstoppableUser(users);
     if (unstoppable !== null) throw new Fault('RESTORE_FAILED', unstoppable);
     if (added.length > 0) saveSwitch(journal, { users: [...known, ...added] });
-    const active = users.filter(isActive);
+    const active = users.filter(isActiveContainer);
     if (active.length > 0 && round > MAX_STOP_ROUNDS)
       throw new Fault('RESTORE_FAILED', `cannot stop container ${active[0]?.name}: something keeps starting it`);
     if (active.length > 0) journal.note(`stopping ${active.map(({ name }) => name).join(', ')}`);

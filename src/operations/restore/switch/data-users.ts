@@ -12,6 +12,7 @@ import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
+import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { planQuiesce, restartContainers, stopContainers } from '../../lifecycle/stop-and-restart.ts';
 
 /** Everything through which a container can reach the data. */
@@ -22,9 +23,6 @@ export interface DataReach {
 }
 
 const TRANSIENT_CODES = new Set([...ENGINE_UNAVAILABLE_CODES, 'ENGINE_TIMEOUT', 'CANCELLED', 'LOCK_HELD']);
-
-export const isActive = ({ state }: ObservedContainer): boolean =>
-  state === 'running' || state === 'restarting' || state === 'paused';
 
 /** Such a container transfers data for Windlass. It is never brought back. */
 export const isHelper = ({ labels }: ObservedContainer): boolean => LABELS.helper in labels;
@@ -85,14 +83,19 @@ export async function listDataUsers(ctx: OperationContext, reach: DataReach): Pr
   // A container that joined a user's namespace must restart with it. The loop also visits the entries that it adds.
   for (const user of users)
     for (const container of containers)
-      if (isActive(container) && container.detail?.shares.some(({ what, id }) => what !== 'volumes' && id === user.id))
+      if (
+        isActiveContainer(container) &&
+        container.detail?.shares.some(({ what, id }) => what !== 'volumes' && id === user.id)
+      )
         if (!isController(container)) users.add(container);
   return [...users].sort((a, b) => a.createdAtMs - b.createdAtMs);
 }
 
 /** Returns why the users cannot be stopped and brought back, or null if they can. */
 export function findUnstoppableUser(users: readonly ObservedContainer[]): string | null {
-  const user = users.find((container) => isActive(container) && container.detail?.autoRemove && !isHelper(container));
+  const user = users.find(
+    (container) => isActiveContainer(container) && container.detail?.autoRemove && !isHelper(container),
+  );
   return user
     ? `container ${user.name} uses the data, and stopping it would remove it because it was started with --rm: stop it first`
     : null;
@@ -105,7 +108,7 @@ export function toDataUser(container: ObservedContainer): DataUser {
     id,
     name,
     project,
-    state: state === 'paused' ? 'paused' : isActive(container) ? 'running' : 'stopped',
+    state: state === 'paused' ? 'paused' : isActiveContainer(container) ? 'running' : 'stopped',
     restart: detail.resources.restart,
   };
 }
@@ -120,7 +123,7 @@ export async function stopUsers(
   for (const { id, detail } of users)
     if (detail?.resources.restart !== 'no') await engine.setRestartPolicy(id, 'no', signal);
   for (const { id, state } of users) if (state === 'paused') await engine.unpause(id, signal);
-  const active = users.filter(isActive).toReversed();
+  const active = users.filter(isActiveContainer).toReversed();
   const stopped = new Set<string>();
   for (const { id, project, oneOff } of active) {
     const stack = formatStackId(project, ctx.node.name);
@@ -163,7 +166,7 @@ export async function bringBackUsers(
   };
   for (const user of existing)
     if (user.restart !== 'no') await attempt([user], () => engine.setRestartPolicy(user.id, user.restart, signal));
-  const due = existing.filter(({ state, container }) => state !== 'stopped' && !isActive(container));
+  const due = existing.filter(({ state, container }) => state !== 'stopped' && !isActiveContainer(container));
   // The services of a deployed stack start together, in health order and with their hooks.
   const groups = Map.groupBy(due, (user) => {
     const stack = formatStackId(user.project, ctx.node.name);

@@ -1,5 +1,4 @@
 // Decides when the containers that a diff removes are removed, and removes them.
-
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks } from '../../../core/diff/compose-hooks.ts';
 import { listLeavingWriters } from '../../../core/diff/leaving-writers.ts';

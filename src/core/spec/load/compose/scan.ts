@@ -1,5 +1,6 @@
 // Scans a Compose file for the paths that it references and for `x-windlass` settings. It neither interpolates nor
 // merges, because a superset of the files that Compose reads is enough.
+import { asMap } from '../../../json.ts';
 import type { OnFileChange } from '../../../state/desired.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import { isSecretRef, parseMint } from '../../ref.ts';
@@ -40,8 +41,6 @@ export interface ComposeScan {
 
 type YamlMap = Readonly<Record<string, unknown>>;
 
-const asMap = (value: unknown): YamlMap =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as YamlMap) : {};
 const asList = (value: unknown): readonly unknown[] =>
   Array.isArray(value) ? value : value === undefined || value === null ? [] : [value];
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';

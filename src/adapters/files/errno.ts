@@ -1,0 +1,9 @@
+// Classifies the errors of file system calls.
+
+export const getErrnoCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException | null)?.code;
+
+/** For `catch`. Only a missing file counts as no result: after any other error, it may still exist. */
+export function nullIfMissing(error: unknown): null {
+  if (getErrnoCode(error) === 'ENOENT') return null;
+  throw error;
+}

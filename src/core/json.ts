@@ -1,0 +1,24 @@
+// Narrows parsed JSON and YAML, whose shape is unknown.
+
+export type UnknownMap = Record<string, unknown>;
+
+export const isMap = (value: unknown): value is UnknownMap =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/** Anything but a map counts as an empty one. */
+export const asMap = (value: unknown): UnknownMap => (isMap(value) ? value : {});
+
+/** Returns undefined for invalid JSON. The parser's message is dropped, because it quotes the text. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns null unless the text is a JSON object. */
+export function parseJsonMap(text: string): UnknownMap | null {
+  const value = parseJson(text);
+  return isMap(value) ? value : null;
+}
