@@ -1,0 +1,64 @@
+// Follows getting started and the guides on the real engine, and checks that each command prints what its page shows.
+// guides/steps.ts says which code blocks count, and guides/terminal.ts what is replaced in them.
+import { describe, expect, it } from 'vitest';
+import { until } from '../e2e/fleet.ts';
+import { findDifference, readSteps, type Step } from './guides/steps.ts';
+import { Terminal } from './guides/terminal.ts';
+
+const TRIAL = 'getting-started.md#Create a trial repository';
+const NOTES = 'guides/back-up.md#Deploy a stack with data';
+const BACKUP = 'guides/back-up.md#Take a backup';
+
+/** Each guide, after the pages or sections that it asks for. The longest come first. */
+const PATHS: readonly (readonly string[])[] = [
+  [TRIAL, 'guides/back-up.md', 'guides/copy-backups-off-site.md', 'guides/restore.md'],
+  [TRIAL, NOTES, BACKUP, 'guides/restore-as-a-team.md'],
+  [TRIAL, 'guides/roll-back.md'],
+  [TRIAL, 'guides/update-without-downtime.md'],
+  ['getting-started.md'],
+  [TRIAL, 'guides/run-a-migration.md'],
+  [TRIAL, 'guides/keep-secrets.md'],
+  [TRIAL, 'guides/find-out-why-not-ready.md'],
+];
+
+/** These only read, so they are repeated while a controller or a server catches up, as a reader would do. */
+const REPEATABLE = /^(?:windlass events|curl)\b/;
+
+async function performStep(terminal: Terminal, step: Step): Promise<void> {
+  if ('path' in step) return expect((await terminal.save(step.path, step.text)).exitCode).toBe(0);
+  const attempt = async () => {
+    const { exitCode, output } = await terminal.run(step.command);
+    return { exitCode, output, difference: findDifference(step.shown, output) };
+  };
+  const { output, ...result } = await until(
+    attempt,
+    ({ difference }) => difference === undefined || !REPEATABLE.test(step.command),
+  );
+  expect(result, `$ ${step.command}\n${output}`).toEqual({ exitCode: step.exitCode, difference: undefined });
+}
+
+describe('a reader can follow', () => {
+  // They run side by side, because each mostly waits for its deploys to settle.
+  for (const path of PATHS)
+    it.concurrent(path.filter((page) => !page.includes('#')).join(', '), async ({ onTestFinished }) => {
+      const terminal = new Terminal();
+      onTestFinished(() => terminal.close());
+      for (const step of path.flatMap(readSteps)) await performStep(terminal, step);
+    });
+});
+
+describe('the comparison with a transcript', () => {
+  const output = 'revision main@41a241b\nweb  started in 1.5s\n1 deployed\n';
+
+  it('accepts other hashes, durations and column widths, and omitted text', () => {
+    expect(findDifference('revision main@0c0ffee\nweb started in 12s\n1 dep…', output)).toBeUndefined();
+    expect(findDifference('…\n1 deployed', output)).toBeUndefined();
+  });
+
+  it('rejects other words, other counts, another order and lines that are not shown', () => {
+    expect(findDifference('…\nweb stopped in 1.5s', output)).toBe('missing: web stopped in DURATION');
+    expect(findDifference('…\n2 deployed', output)).toBe('missing: 2 deployed');
+    expect(findDifference('1 deployed\n…\nrevision main@41a241b', output)).toBe('missing: revision main@HASH');
+    expect(findDifference('1 deployed', output)).toBe('more lines than shown');
+  });
+});
