@@ -18,7 +18,8 @@ const onEngine = { ...common, setupFiles: ['scripts/vitest-engine.ts'], testTime
 const main = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 0 } };
 // These suites have many engine tests, and more cores do not make the engine take more of them at once.
 const slow = { maxWorkers: 3, sequence: { groupOrder: 1 } };
-const integration = { maxWorkers: 3, sequence: { groupOrder: 2 } };
+// An integration file waits for more than half of its time, so it takes five to keep two cores busy.
+const integration = { maxWorkers: 5, sequence: { groupOrder: 2 } };
 
 const projects = {
   unit: { ...unit, ...main },
