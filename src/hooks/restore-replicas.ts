@@ -85,7 +85,7 @@ async function restoreService(
     }
     setCaptured(session, service, { ...before, ours: [Math.min(found, count), Math.max(found, count)] });
     session.trySave();
-    session.note(`restore: ${service} from ${found} to ${count}`);
+    session.note(`scaling ${service} back from ${found} to ${count}`);
     await ports.scale(service, count, signal);
     return false;
   };

@@ -64,7 +64,7 @@ export function describeDataLoss(request: Request): readonly string[] {
       return [
         `${request.stack} moves to ${[request.target, request.node && `node ${request.node}`].filter(Boolean).join(' on ')}; it is stopped during the move and restarted if the move fails.`,
         request.archive === undefined
-          ? 'All its volumes are archived after it stops, so all data is moved except the paths in `backup.exclude`.'
+          ? 'Its volumes and project folders are moved after it stops. Paths in `backup.exclude` and absolute host paths are not.'
           : `The data comes from archive ${shortenId(request.archive)}; anything written since that backup is not moved.`,
         'The data at the old location is kept until you purge it.',
       ];

@@ -43,14 +43,13 @@ export async function quiesceStack(
 ): Promise<void> {
   const ctx = parent.forStack(stack);
   const { state } = ctx.deps;
-  for (const [service, mode] of modes)
-    if (mode === 'stop' || mode === 'pause') note?.(`${mode === 'stop' ? 'stopping' : 'pausing'} ${service}`);
   if (isSwarmStack(ctx, stack)) {
     const services = await planServiceQuiesce(ctx, project, modes, signal);
+    for (const [service, mode] of modes) if (mode !== 'none') note?.(`stopping ${service}`);
     if (services.length > 0) state.stack.quiesced.put(stack, services);
     return quiesceServices(ctx, services, signal);
   }
-  const quiesced = await planQuiesce(ctx, stack, modes);
+  const quiesced = await planQuiesce(ctx, stack, modes, note);
   const containers = move === undefined ? [] : listProjectContainers(await ctx.observer.observe([project]), project);
   // A resumed move must keep the containers that it has already recorded.
   const previous =

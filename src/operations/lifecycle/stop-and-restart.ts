@@ -44,12 +44,14 @@ export async function planQuiesce(
   ctx: OperationContext,
   stack: string,
   modes: ReadonlyMap<string, Quiesce>,
+  note?: (line: string) => void,
 ): Promise<readonly QuiescedContainer[]> {
   const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isUp);
   const declared = sortByStartOrder(ctx.deps.store.applied(stack)?.desired.services ?? []).map(({ name }) => name);
   const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
   const planned: QuiescedContainer[] = [];
   const restarted = new Set<string>();
+  const lines = new Set<string>();
   for (const container of services.flatMap((name) => running.filter(({ service }) => service === name))) {
     const { id, state, health } = container;
     const mode = modes.get(container.service) ?? 'none';
@@ -58,8 +60,10 @@ export async function planQuiesce(
     // A crash-looping container cannot be paused and would write on its next start, so stop it.
     const how = mode === 'none' ? 'rejoin' : state === 'restarting' ? 'stop' : mode;
     if (how === 'stop' || rejoins) restarted.add(id);
+    if (how !== 'rejoin') lines.add(`${how === 'stop' ? 'stopping' : 'pausing'} ${container.service}`);
     planned.push({ id, how, ...(state === 'restarting' || health === 'unhealthy' ? { wasFailing: true } : {}) });
   }
+  for (const line of lines) note?.(line);
   return planned;
 }
 
