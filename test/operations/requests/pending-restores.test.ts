@@ -1,4 +1,5 @@
 // Tests that stacks awaiting a restore are not deployed empty and that their archives are kept. Evaluation is mocked.
+
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -15,6 +16,7 @@ import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { OperationContext } from '../../../src/operations/context.ts';
 import { findPendingRestores, recordPendingRestores } from '../../../src/operations/requests/pending-restores.ts';
 import { runRequests } from '../../../src/operations/requests/run-requests.ts';
+import { toFirstBootName } from '../../../src/operations/restore/first-boot.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { Ledger } from '../../../src/ports/ledger.ts';
@@ -281,7 +283,12 @@ describe('the target of a failed clone', () => {
 describe('a request whose stack is locked', () => {
   it('resumes when the lease is released', async () => {
     const { world, house, ledger, setState, run } = await setUpEmptyHost();
-    const leases = acquireLeases(house, ['two'], { exclusive: true });
+    const beforeClaim = acquireLeases(house, ['two'], { exclusive: true });
+    await run();
+    expect(ledger.snapshot('back')?.state).toBe('scheduled');
+    beforeClaim.release();
+    // The restore needs this lease too, but the claim does not.
+    const leases = acquireLeases(house, [toFirstBootName('two')], { exclusive: true });
     await run();
     expect(ledger.snapshot('back')?.state).toBe('executing');
     leases.release();

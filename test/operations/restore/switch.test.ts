@@ -1,10 +1,12 @@
 // Tests on the simulator that a restore puts the data under its declared names, and that no container sees a mixture.
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { deploy } from '../../../src/operations/deploy/deploy.ts';
 import { withLeases } from '../../../src/operations/guards/with-leases.ts';
 import { planPurge } from '../../../src/operations/requests/purge.ts';
 import { RESTORE_GRACE_MS, removeExpiredData } from '../../../src/operations/restore/retained-data.ts';
@@ -125,8 +127,10 @@ describe('after a crash in the middle of a switch', () => {
     );
     expect((await faultOf(backup(world.ctx, 'shop', { signal: never }))).code).toBe('LOCK_HELD');
     world.sim.source.push({ 'stacks/reader/compose.yaml': null, 'stacks/late/compose.yaml': READER });
-    const outcome = await world.sim.apply();
-    expect(outcome?.failures.get('late')?.code).toBe('LOCK_HELD');
+    expect((await faultOf(world.sim.apply())).code).toBe('LOCK_HELD');
+    const stacks = (await world.sim.evaluate()).filter(({ name }) => name === 'late');
+    const outcome = await world.sim.run(deploy({ ctx: world.ctx, stacks, layers: [['late']], trigger: 'test' }));
+    expect(outcome.failures.get('late')?.code).toBe('LOCK_HELD');
     expectNoUserOfMixture(world);
   });
 
