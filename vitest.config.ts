@@ -4,14 +4,20 @@ import { defineConfig } from 'vitest/config';
 import { listTestFiles } from './scripts/test-projects.ts';
 import { LongestFirst } from './scripts/vitest-order.ts';
 
-const common = {
-  pool: 'forks',
-  // Every test file starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
-  deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } },
+// Unit tests run beside engine tests, whose containers can take most of the CPU for a while.
+const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
+
+// Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
+const shared = {
+  ...common,
+  isolate: false,
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: ['scripts/vitest-shared.ts'],
 };
 
-const unit = { ...common, testTimeout: 20_000, hookTimeout: 20_000 };
-const onEngine = { ...common, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
+// Each of these files starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
+const isolated = { ...common, deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } } };
+const onEngine = { ...isolated, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
 // The projects of a suite share their workers, so unit tests fill the time in which the last engine test runs.
 // There is one more worker than there are cores, because some tests wait for git, the engine or a timeout.
@@ -22,9 +28,10 @@ const slow = { maxWorkers: 3, sequence: { groupOrder: 1 } };
 const integration = { maxWorkers: 5, sequence: { groupOrder: 2 } };
 
 const projects = {
-  unit: { ...unit, ...main },
+  unit: { ...shared, ...main },
+  isolated: { ...isolated, ...main },
   e2e: { ...onEngine, ...main },
-  slow: { ...unit, ...slow },
+  slow: { ...isolated, ...slow },
   'slow-e2e': { ...onEngine, ...slow },
   // These files start hosts and servers beside each other, so a test can take several times as long as it does alone.
   integration: { ...onEngine, ...integration, testTimeout: 300_000, hookTimeout: 300_000 },
@@ -32,7 +39,8 @@ const projects = {
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: LongestFirst },
+    // Vitest ignores this flag if a sequencer is set.
+    sequence: process.argv.includes('--sequence.shuffle.files') ? {} : { sequencer: LongestFirst },
     projects: [...listTestFiles()].map(([name, include]) => ({ test: { ...projects[name], name, include } })),
   },
 });

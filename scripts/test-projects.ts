@@ -1,9 +1,9 @@
 // Assigns every test file to exactly one Vitest project. The start of a project's name gives its suite: `slow` for
 // `npm run test:slow`, `integration` for `npm run test:integration`, and anything else for `npm test`.
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 
-type Project = 'unit' | 'e2e' | 'slow' | 'slow-e2e' | 'integration';
+type Project = 'unit' | 'isolated' | 'e2e' | 'slow' | 'slow-e2e' | 'integration';
 
 const ROOT = resolve(import.meta.dirname, '..');
 
@@ -12,10 +12,21 @@ const MAIN_PATHS: readonly string[] = ['round-trip', 'controller', 'drift', 'bac
   (name) => `test/e2e/${name}.test.ts`,
 );
 
+const NEEDS_OWN_PROCESS: readonly RegExp[] = [
+  // The file replaces a module, or spies on its exports.
+  /\bvi\.(mock|doMock|resetModules)\(|^import \* as /m,
+  // It measures its process, or changes the user.
+  /\bprocess\.(memoryUsage|seteuid)\b/,
+  // It starts git hundreds of times, which takes several times as long from a process that has grown large.
+  /\/(signed-fleet|signing-fixture)\.ts'/,
+];
+
 function selectProject(file: string): Project {
   if (file.startsWith('test/integration/')) return 'integration';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
-  return file.includes('.slow.') ? 'slow' : 'unit';
+  if (file.includes('.slow.')) return 'slow';
+  const text = readFileSync(resolve(ROOT, file), 'utf8');
+  return NEEDS_OWN_PROCESS.some((pattern) => pattern.test(text)) ? 'isolated' : 'unit';
 }
 
 export function listTestFiles(): Map<Project, string[]> {

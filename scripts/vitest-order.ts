@@ -79,8 +79,12 @@ export class LongestFirst extends BaseSequencer {
     const seconds = (file: TestSpecification): number =>
       SECONDS[relative(`${this.ctx.config.root}/test`, file.moduleId).replace(/\.test\.ts$/, '')] ?? 0;
     const order = (file: TestSpecification): number => file.project.config.sequence.groupOrder;
+    // A shared process ends when the next file is not of its project, so such files must follow each other.
+    const isShared = (file: TestSpecification): number => Number(!file.project.config.isolate);
     // The base class orders by file size and cached results. This sort is stable, so ties keep that order.
     const sorted = await super.sort(files);
-    return sorted.sort((left, right) => order(left) - order(right) || seconds(right) - seconds(left));
+    return sorted.sort(
+      (left, right) => order(left) - order(right) || isShared(left) - isShared(right) || seconds(right) - seconds(left),
+    );
   }
 }
