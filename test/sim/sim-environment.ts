@@ -3,6 +3,7 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LocalHostFiles } from '../../src/adapters/files/host-files.ts';
 import { localPlaintextFiles } from '../../src/adapters/files/plaintext-files.ts';
 import { ProjectFolders } from '../../src/adapters/files/project-folder.ts';
@@ -22,6 +23,7 @@ import { openSimJobRunner } from './docker/job-runner.ts';
 import { SimWorld } from './docker/world.ts';
 import { memoryFolder } from './memory-folder.ts';
 import { MemorySource } from './memory-source.ts';
+import { hasPendingIo } from './pending-io.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 import { openSimSwarm } from './swarm-port.ts';
 
@@ -151,11 +153,13 @@ export class SimEnvironment {
     const end = (): void => {
       ended = true;
     };
-    work.then(end, end);
+    const ending = work.then(end, end);
     while (!ended) {
       await new Promise((resolve) => setImmediate(resolve));
-      if (!ended && !process.getActiveResourcesInfo().some((name) => /^FSReq|^CloseReq|Job|Request$/.test(name)))
-        await this.clock.advance(50);
+      if (ended) break;
+      // Polling at full speed would take a core from the threads that do the I/O.
+      if (hasPendingIo()) await Promise.race([ending, sleep(1)]);
+      else await this.clock.advance(50);
     }
     return work;
   }
