@@ -1,3 +1,4 @@
+// Tests on the simulator that drills never affect live stacks and leave nothing behind.
 import { describe, expect, it } from 'vitest';
 import { DrillSchedule } from '../../../src/controller/drill-schedule.ts';
 import { Fault } from '../../../src/core/fault.ts';

@@ -1,3 +1,4 @@
+// Crashes a group recovery at many points, on the simulator.
 import { describe, expect, it } from 'vitest';
 import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.ts';
 import { CrashingProcess } from '../../sim/restore-world.ts';

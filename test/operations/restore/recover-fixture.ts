@@ -1,3 +1,4 @@
+// A deployed and archived group of stacks for the recovery tests.
 import { afterEach, expect } from 'vitest';
 import { encodeGroup } from '../../../src/core/archive/manifest.ts';
 import { planRecover, type RecoverRequest } from '../../../src/operations/restore/recover/plan-recover.ts';

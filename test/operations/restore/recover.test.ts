@@ -1,4 +1,4 @@
-// Tests group recovery on the simulator: ordering, renames, partial failures, new hosts and crashes.
+// Tests group recovery on the simulator: ordering, renames, partial failures and new hosts.
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateX25519Identity } from 'age-encryption';

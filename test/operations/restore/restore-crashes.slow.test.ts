@@ -1,3 +1,4 @@
+// Crashes a restore and its rollback at many points, on the simulator.
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { resumeRestore } from '../../../src/operations/restore/restore.ts';

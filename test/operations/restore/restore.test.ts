@@ -1,4 +1,4 @@
-// Tests restore planning, execution, rollback and crash recovery on the simulator.
+// Tests restore planning, execution and rollback on the simulator.
 
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+// Interrupts the switch to restored data at every step, on the simulator.
 import { describe, expect, it } from 'vitest';
 import { Fault } from '../../../src/core/fault.ts';
 import { CrashingProcess, faultOf } from '../../sim/restore-world.ts';

@@ -22,6 +22,7 @@ import type { Dependencies } from '../../../src/operations/dependencies.ts';
 import { runRequests } from '../../../src/operations/requests/run-requests.ts';
 import { acceptRevision } from '../../../src/operations/source/accept-revision.ts';
 import type { Payloads } from '../../../src/ports/payloads.ts';
+import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
 import { memoryFolder } from '../../sim/memory-folder.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
@@ -283,3 +284,7 @@ export const open = async (options: ConstructorParameters<typeof Fleet>[0] = {})
 afterEach(async () => {
   for (const fleet of fleets.splice(0)) await fleet.dispose();
 });
+
+/** Runs the CLI without advancing the simulated clock. */
+export const runCommand = (deps: Dependencies, ...argv: string[]): Promise<CliResult> =>
+  windlass({ deps, run: (work) => work }, argv);

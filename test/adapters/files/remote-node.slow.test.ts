@@ -1,4 +1,4 @@
-// What only a remote node needs. project-folder.test.ts runs the rules for tracked files against it too.
+// What only a remote node needs. project-folder.slow.test.ts runs the rules for tracked files against it too.
 import { createHash } from 'node:crypto';
 import {
   mkdirSync,
