@@ -57,8 +57,9 @@ afterAll(async () => {
   Object.assign(process.env, environment);
   process.chdir(directory);
   process.umask(umask);
-  // A file operation that never ends would stop the simulated clocks of all later files.
-  await vi.waitFor(() => expect(hasPendingIo(), 'a file operation is still running').toBe(false), {
+  // A file operation that never ends would stop the simulated clocks of later files, and a loop would run in them.
+  const isBusy = (): boolean => hasPendingIo() || process.getActiveResourcesInfo().includes('Immediate');
+  await vi.waitFor(() => expect(isBusy(), 'the tests left a file operation or a loop running').toBe(false), {
     interval: 1,
     timeout: 30_000,
   });

@@ -44,6 +44,7 @@ export class SimEnvironment {
   forge: Forge | null = null;
   deps: SimDependencies;
   ctx: OperationContext;
+  readonly #runs: (() => void)[] = [];
 
   constructor(seed = 1) {
     this.clock = new SimulatedClock({ seed });
@@ -154,6 +155,7 @@ export class SimEnvironment {
       ended = true;
     };
     const ending = work.then(end, end);
+    this.#runs.push(end);
     while (!ended) {
       await new Promise((resolve) => setImmediate(resolve));
       if (ended) break;
@@ -165,6 +167,8 @@ export class SimEnvironment {
   }
 
   dispose(): void {
+    // The work of a crashed process may never end, and its clock would keep a core busy.
+    for (const end of this.#runs.splice(0)) end();
     this.deps.store.close();
     rmSync(this.dir, { recursive: true, force: true });
   }
