@@ -1,6 +1,7 @@
 // Interrupts moves and recoveries between nodes at many points, on the simulator.
 import { describe, expect, it } from 'vitest';
-import { findReplacement, stopReachableCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
+import { findReplacement } from '../../../src/operations/guards/blocking-states.ts';
+import { stopReachableCopies } from '../../../src/operations/lifecycle/replaced-copies.ts';
 import type { RequestOperation } from '../../../src/state/records/request-intent.ts';
 import { CrashingProcess, never } from '../../sim/restore-world.ts';
 import { breakTarget, Fleet, listInterruptionPoints, loseNode, NODES, samplePoints } from './move-to-node-fixture.ts';
