@@ -76,7 +76,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'cli/commands/publish-request.slow': 24,
   'cli/commands/check-trust.slow': 24,
   'cli/commands/approve.slow': 20,
-  'adapters/archive/sftp/sftp-store': 20,
+  'adapters/archive/sftp/sftp-store.slow': 20,
 };
 
 export class LongestFirst extends BaseSequencer {
