@@ -8,16 +8,12 @@ import { LongestFirst } from './scripts/vitest-order.ts';
 const common = { pool: 'forks', testTimeout: 60_000, hookTimeout: 60_000 };
 
 // Node.js loads these files itself, as it does for the CLI. That is faster than Vite, but cannot replace modules.
-const shared = {
-  ...common,
-  isolate: false,
-  experimental: { viteModuleRunner: false, nodeLoader: false },
-  setupFiles: ['scripts/vitest-shared.ts'],
-};
+const native = { ...common, experimental: { viteModuleRunner: false, nodeLoader: false } };
+const shared = { ...native, isolate: false, setupFiles: ['scripts/vitest-shared.ts'] };
+const onEngine = { ...native, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
 // Each of these files starts a new process, and TypeBox alone is hundreds of modules unless it is bundled first.
 const isolated = { ...common, deps: { optimizer: { ssr: { enabled: true, include: ['typebox'] } } } };
-const onEngine = { ...isolated, setupFiles: ['scripts/vitest-engine.ts'], testTimeout: 120_000, hookTimeout: 120_000 };
 
 // The projects of a suite share their workers, so unit tests fill the time in which the last engine test runs.
 // There is one more worker than there are cores, because some tests wait for git, the engine or a timeout.
