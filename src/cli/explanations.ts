@@ -99,7 +99,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   Failed: "an operation failed; the condition's message gives the cause",
   InvalidSpec: "the stack's spec is invalid until a new commit fixes it; `windlass validate` shows the error",
   RenderFailed: 'the stack cannot be rendered, for example because a secret is missing',
-  Conflict: 'a project or network of the same name exists and was not created by Windlass',
+  Conflict: 'the deploy conflicts with what exists, such as a foreign project or data under another name',
   DependencyNotReady: 'the stack waits for a dependency and is reconciled when that is ready',
   DependencyCycle: 'stacks depend on each other in a cycle',
   EngineChanged: "another engine answers at the node's address, so nothing is changed until `windlass nodes accept`",
