@@ -40,7 +40,7 @@ describe('npm install', { timeout: 1_200_000 }, () => {
         '--global',
         '--prefix',
         prefix,
-        ...(source.startsWith('git+') ? URL_FLAGS : []),
+        ...(source.startsWith('git+') ? URL_FLAGS : ['--ignore-scripts']),
         source,
       );
       expectWorkingCommand(join(prefix, 'bin/windlass'));
