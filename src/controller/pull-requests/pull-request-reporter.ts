@@ -10,11 +10,8 @@ import {
   type PullRequestReport,
 } from '../../operations/pull-requests/compose-report.ts';
 import { PullRequestFollower } from '../../operations/pull-requests/follow.ts';
-import { describePolicySection } from '../../operations/pull-requests/policy-section.ts';
 import { type PullRequestChanges, readChanges } from '../../operations/pull-requests/read-changes.ts';
-import { createRequestSection } from '../../operations/pull-requests/request-section.ts';
 import type { Section, SectionProvider } from '../../operations/pull-requests/section.ts';
-import { createSpecSection } from '../../operations/pull-requests/spec-section.ts';
 import { descendsFrom } from '../../operations/source/accept-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { Forge } from '../../ports/forge.ts';
@@ -22,6 +19,7 @@ import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
 import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
 import { FLEET } from '../fleet-status.ts';
 import type { ControllerScope } from '../scope.ts';
+import { createSectionProviders } from './sections.ts';
 
 /** The longest time for the sections of one pull request, so that the others get their turn. */
 const SECTIONS_DEADLINE_MS = 3 * 60_000;
@@ -219,9 +217,4 @@ export class PullRequestReporter {
       reporter.logInternalError('storing an event', error);
     }
   }
-}
-
-/** Called once per controller, so a provider may keep a cache. */
-export function createSectionProviders(): readonly SectionProvider[] {
-  return [createRequestSection(), describePolicySection, createSpecSection()];
 }

@@ -8,9 +8,7 @@ import { MemoryForge } from '../../sim/memory-forge.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 
 const section = vi.hoisted(() => vi.fn<(input: SectionInput) => Promise<Section | null>>());
-vi.mock('../../../src/controller/pull-requests/pull-request-reporter.ts', () => ({
-  createSectionProviders: () => [section],
-}));
+vi.mock('../../../src/controller/pull-requests/sections.ts', () => ({ createSectionProviders: () => [section] }));
 
 const POLL_MS = 1_000;
 const web = (image: string) => ({
