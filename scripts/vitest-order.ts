@@ -28,6 +28,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/contract-engine28': 80,
   'integration/forge-gitea': 80,
   'integration/request-created-stacks': 72,
+  'integration/guides': 110,
   'integration/mariadb': 70,
   'integration/archive-store': 70,
   'e2e/adopt': 70,
