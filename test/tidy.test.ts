@@ -38,6 +38,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['trust'],
   // These are the stages of one resolve, and share its state.
   ['resolve', 'overlay', 'sops', 'mounted-files'],
+  ['storage'],
   ['images'],
   ['runtime'],
   ['hooks'],

@@ -1,5 +1,6 @@
 // The state that the engine reports for all projects, reduced to the fields that reconciliation needs.
 import type { Fault } from '../fault.ts';
+import type { VolumeBacking } from '../storage/location.ts';
 import type { ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
 
@@ -20,6 +21,8 @@ export interface ContainerDetail {
   readonly oomKilled: boolean;
   /** The engine removes the container when it stops, as after `docker run --rm`. */
   readonly autoRemove?: true;
+  /** By target, the subpaths of the volumes that are mounted only in part. Absent if there are none. */
+  readonly subpaths?: Readonly<Record<string, string>>;
   readonly error: string;
 }
 
@@ -85,6 +88,9 @@ export interface ObservedVolume {
   readonly namespace?: string;
   /** The volume was created by a restore. */
   readonly isRestored?: true;
+  /** Absent for a volume that the engine or a plugin stores itself. */
+  readonly backing?: VolumeBacking;
+  readonly isInMemory?: true;
 }
 
 export interface ObservedImage {

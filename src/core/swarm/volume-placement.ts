@@ -1,12 +1,12 @@
 // Decides which node of a Swarm holds the data of a volume. Every node has its own volume of a name, and Swarm creates an
 // empty one wherever a task starts, so the name alone says nothing.
 import { Fault } from '../fault.ts';
+import { isNetworkFileSystem } from '../storage/location.ts';
 import { findPinnedNode, getHostname, listConstraints, listEligibleNodes } from './constraints.ts';
 import type { Mount, ObservedSwarm, ServiceSpec, SwarmNode, SwarmTask, TaskSpec } from './objects.ts';
 import { getDataNodeId, toStartedSpec } from './stopped.ts';
 
 const ENDED_STATES = new Set(['complete', 'shutdown', 'failed', 'rejected', 'orphaned', 'remove']);
-const NETWORK_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/;
 
 export const hasTaskEnded = ({ Status }: SwarmTask): boolean => ENDED_STATES.has(Status.State);
 
@@ -41,7 +41,7 @@ export function classifyVolume(mount: Mount): 'local' | 'shared' | 'tmpfs' | 'pl
   const { Name, Options } = getDriverConfig(mount);
   if ((Name || 'local') !== 'local') return 'plugin';
   const type = Options?.['type'] ?? '';
-  return type === 'tmpfs' ? 'tmpfs' : NETWORK_FILE_SYSTEMS.test(type) ? 'shared' : 'local';
+  return type === 'tmpfs' ? 'tmpfs' : isNetworkFileSystem(type) ? 'shared' : 'local';
 }
 
 /** Leaves out the constraint with which a global service is stopped. */

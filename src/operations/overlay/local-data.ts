@@ -1,6 +1,7 @@
 // Finds what a mount source holds that git cannot reproduce.
 import { basename, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { HostPaths } from '../../ports/host-files.ts';
 import type { Source } from '../../ports/source.ts';
@@ -18,15 +19,18 @@ export interface LocalDataQuery {
   readonly isWritable: boolean;
   /** The host of `location`. By default the path decides. */
   readonly host?: HostPaths;
+  /** Paths relative to `location` that are not searched. */
+  readonly except?: readonly string[];
 }
 
 /** Names up to `limit` untracked or rewritten files. */
 export async function findLocalData(deps: Dependencies, query: LocalDataQuery, limit = 1): Promise<readonly string[]> {
-  const { location, path, files, isWritable, host = deps.hostFiles } = query;
+  const { location, path, files, isWritable, host = deps.hostFiles, except = [] } = query;
   const tracked = new Map(trackedBelow(files, path).map((file) => [relative(`/${path}`, `/${file.path}`), file.oid]));
   const found: string[] = [];
   for await (const entry of host.walk(location)) {
     if (entry.kind === 'directory' || isKeepFile(entry.path)) continue;
+    if (except.some((folder) => isWithin(entry.path, folder))) continue;
     if (tracked.has(entry.path)) {
       if (!isWritable) continue;
       const oid = await entry.blobId();

@@ -10,6 +10,7 @@ import type {
   ObservedNetwork,
   ObservedVolume,
 } from '../../../core/state/observed.ts';
+import { readBacking } from '../../../core/storage/location.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -42,6 +43,8 @@ export interface ApiNetwork {
 
 export interface ApiVolume {
   readonly Name: string;
+  readonly Driver?: string;
+  readonly Options?: Labels | null;
   readonly Labels?: Labels | null;
 }
 
@@ -71,6 +74,7 @@ export interface ApiInspect {
     PidMode?: string;
     IpcMode?: string;
     VolumesFrom?: readonly string[] | null;
+    Mounts?: readonly { Target: string; VolumeOptions?: { Subpath?: string } | null }[] | null;
   };
   readonly NetworkSettings?: {
     Networks?: Readonly<Record<string, { Aliases?: readonly string[] | null } | null>> | null;
@@ -151,6 +155,7 @@ export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
 
 export function toObservedVolume(api: ApiVolume): ObservedVolume {
   const labels = api.Labels ?? {};
+  const backing = readBacking(api.Driver, api.Options);
   return {
     name: api.Name,
     project: labels[composeLabel.project] ?? '',
@@ -158,6 +163,8 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
     configHash: labels[composeLabel.configHash] ?? '',
     ...(labels[NAMESPACE_LABEL] ? { namespace: labels[NAMESPACE_LABEL] } : {}),
     ...(LABELS.restore in labels ? { isRestored: true } : {}),
+    ...(backing === null ? { isInMemory: true } : {}),
+    ...(backing?.device || backing?.share ? { backing } : {}),
   };
 }
 
@@ -176,6 +183,9 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
   for (const [name, network] of Object.entries(api.NetworkSettings?.Networks ?? {})) {
     aliases[name] = network?.Aliases ?? [];
   }
+  const subpaths = (api.HostConfig?.Mounts ?? []).flatMap(({ Target, VolumeOptions }) =>
+    VolumeOptions?.Subpath ? [[Target, VolumeOptions.Subpath]] : [],
+  );
   return {
     resources: toResources(api),
     aliases,
@@ -186,6 +196,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     oomKilled: api.State?.OOMKilled ?? false,
     error: api.State?.Error ?? '',
     ...(api.HostConfig?.AutoRemove ? { autoRemove: true } : {}),
+    ...(subpaths.length > 0 ? { subpaths: Object.fromEntries(subpaths) } : {}),
   };
 }
 

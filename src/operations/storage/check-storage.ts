@@ -1,0 +1,59 @@
+// Compares storage and looks into the locations of the findings. Without a finding, it makes no call.
+import { type Carried, compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
+import { getHostPath, type Location } from '../../core/storage/location.ts';
+import type { Use } from '../../core/storage/uses.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { type Contents, holdsData, type InspectOptions, inspectLocation } from './inspect-location.ts';
+
+export interface StorageCheck {
+  /** The stack that has the data now. */
+  readonly stack: string;
+  readonly before: readonly Use[];
+  readonly after: readonly Use[];
+  readonly carried?: readonly Carried[];
+  readonly others?: readonly Use[];
+  /** Returns the dependencies of the node that has the location, or null if it cannot be reached. */
+  readonly locate: (location: Location) => Dependencies | null | Promise<Dependencies | null>;
+  /** Selects the findings to look into. By default, those about storage that a service can write to. */
+  readonly isRelevant?: (finding: Finding) => boolean;
+  readonly findTracked?: (finding: Finding) => InspectOptions['tracked'];
+}
+
+export interface DataFinding extends Finding {
+  readonly contents: Contents;
+}
+
+/** Returns the findings whose locations hold data, and every second writer. Throws only NOT_PREVIEWED. */
+export async function checkStorage(check: StorageCheck): Promise<readonly DataFinding[]> {
+  return (await inspectFindings(check)).filter(({ kind, contents }) => kind === 'second-writer' || holdsData(contents));
+}
+
+/** Also returns the findings whose locations are empty or missing. */
+export async function inspectFindings(check: StorageCheck): Promise<readonly DataFinding[]> {
+  const { stack, before, after, carried, others, locate, isRelevant = ({ use }) => use.isWritable } = check;
+  const found: DataFinding[] = [];
+  for (const finding of compareStorage(before, after, carried, others).filter(isRelevant)) {
+    const { use, except } = finding;
+    const deps = await locate(use.location);
+    if (deps && (await leadsToSameData(deps, finding))) continue;
+    const options = { stack, except, isWritable: use.isWritable, tracked: check.findTracked?.(finding) };
+    found.push({ ...finding, contents: await inspectLocation(deps, use.location, options) });
+  }
+  return found;
+}
+
+/** One of the two paths may be a link to the other. */
+async function leadsToSameData({ hostFiles }: Dependencies, { use, replacement }: Finding): Promise<boolean> {
+  const [from, to] = [use.location, replacement?.location];
+  if (!to || from.node !== to.node || from.swarmNode !== to.swarmNode) return false;
+  const [oldPath, newPath] = [getHostPath(from), getHostPath(to)];
+  if (oldPath === null || newPath === null) return false;
+  try {
+    const host = (await hostFiles.getSides?.())?.node ?? hostFiles;
+    const [old, next] = await Promise.all([host.inspect(oldPath), host.inspect(newPath)]);
+    return old !== null && old.realPath === next?.realPath;
+  } catch {
+    // The look into the location reports the failure.
+    return false;
+  }
+}

@@ -1,0 +1,73 @@
+// Looks whether a location holds data. It only reads, and what it cannot read counts as data.
+import { asFault } from '../../core/fault.ts';
+import { getHostPath, type Location } from '../../core/storage/location.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { findLocalData, type LocalDataQuery, listWrittenFiles } from '../overlay/local-data.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
+
+const LOOK_TIMEOUT_MS = 30_000;
+export const MAX_FILES_SHOWN = 5;
+
+export interface Contents {
+  /** A folder is `empty` if git can reproduce all that it holds. */
+  readonly state: 'filled' | 'empty' | 'missing' | 'unreadable';
+  /** Some of the files in a folder that are not from git. */
+  readonly files: readonly string[];
+  /** Why it is unreadable. */
+  readonly problem?: string;
+}
+
+export const holdsData = ({ state }: Contents): boolean => state === 'filled' || state === 'unreadable';
+
+export interface InspectOptions {
+  /** The stack whose deployed files are no data, in its project folder and in the overlay. */
+  readonly stack: string;
+  /** Relative paths to ignore in a folder, as in `Finding.except`. */
+  readonly except?: readonly string[];
+  /** The files from git and the repository path of a folder that is somewhere else, such as in an old checkout. */
+  readonly tracked?: Pick<LocalDataQuery, 'path' | 'files'> | undefined;
+  /** In a read-only mount, an edited file from git is no data. Default: true. */
+  readonly isWritable?: boolean;
+}
+
+/** `deps` are those of the node that has the location, or null if it is not configured. Throws only NOT_PREVIEWED. */
+export async function inspectLocation(
+  deps: Dependencies | null,
+  location: Location,
+  options: InspectOptions,
+): Promise<Contents> {
+  if (deps === null) return toUnreadable(`node ${location.swarmNode ?? location.node} cannot be reached`);
+  try {
+    const path = getHostPath(location);
+    if (path !== null) return await inspectPath(deps, path, options);
+    return await inspectVolume(deps, location.kind === 'volume' ? location.name : '');
+  } catch (error) {
+    const fault = asFault(error, 'FILES_FAILED');
+    if (fault.code === 'NOT_PREVIEWED') throw fault;
+    return fault.code === 'PAYLOAD_MISSING' ? { state: 'missing', files: [] } : toUnreadable(fault.message);
+  }
+}
+
+const toUnreadable = (problem: string): Contents => ({ state: 'unreadable', files: [], problem });
+
+async function inspectVolume({ payloads }: Dependencies, name: string): Promise<Contents> {
+  const contents =
+    payloads && name !== ''
+      ? await payloads.findContents({ kind: 'volume', name }, AbortSignal.timeout(LOOK_TIMEOUT_MS))
+      : 'unknown';
+  return contents === 'unknown' ? toUnreadable('Windlass cannot look into the volume') : { state: contents, files: [] };
+}
+
+async function inspectPath(deps: Dependencies, location: string, options: InspectOptions): Promise<Contents> {
+  const { stack, except = [], isWritable = true } = options;
+  const { hostFiles, settings, store } = deps;
+  // A mount's source is on the node, even if the controller's overlay has the same path.
+  const host = (await hostFiles.getSides?.())?.node ?? hostFiles;
+  if ((await host.inspect(location)) === null) return { state: 'missing', files: [] };
+  const path =
+    pathWithin(getTreeDir(settings.stateDir, stack), location) ??
+    (hostFiles.overlay === null ? null : pathWithin(hostFiles.overlay, location));
+  const tracked = options.tracked ?? { path: path ?? '', files: path === null ? [] : listWrittenFiles(store, stack) };
+  const files = await findLocalData(deps, { ...tracked, location, isWritable, host, except }, MAX_FILES_SHOWN);
+  return { state: files.length > 0 ? 'filled' : 'empty', files };
+}
