@@ -43,10 +43,11 @@ export function openNodeFiles(
   const image = new HelperImage({ client, run, node, configured: options.engines?.[node]?.helperImage ?? null });
   const helpers = new HelperContainers(client, image, OWNER, hasEnded);
   const probe = new FileSystemProbe({ client, helpers, stateDir, isLocalNode: node === LOCAL_NODE });
+  const nodeOverlay = options.engines?.[node]?.overlay;
   const local = {
     plaintextFiles: localPlaintextFiles,
     files: new ProjectFolders(stateDir),
-    hostFiles: new LocalHostFiles(overlay, [
+    hostFiles: new LocalHostFiles(nodeOverlay ?? overlay, [
       ...(options.envFileDirectories ?? []),
       ...(options.secrets?.directory ? [options.secrets.directory] : []),
     ]),
@@ -55,7 +56,7 @@ export function openNodeFiles(
   return {
     discardSnapshot: () => remote.snapshot.discard(),
     ports: {
-      ...routeFilePorts(local, remote, (access) => probe.isSharedFor(access)),
+      ...routeFilePorts(local, remote, (access) => probe.isSharedFor(access), nodeOverlay),
       sharesFileSystem: () => probe.isShared(),
     },
     helpers,

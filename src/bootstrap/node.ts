@@ -42,7 +42,10 @@ export function openNode(
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;
   const node = { name, helpers: nodeFiles.helpers, sharesFileSystem: nodeFiles.ports.sharesFileSystem };
   const payloads = openPayloads({ host, programs: { run, spawnStream }, helperImage, node, owner: OWNER });
-  const checkSharedPaths = createSharedPathCheck(host, directories);
+  const checkSharedPaths = createSharedPathCheck(host, {
+    ...directories,
+    overlay: options.engines?.[name]?.overlay ?? directories.overlay,
+  });
   return {
     ports: {
       engine: {

@@ -70,6 +70,8 @@ export interface NodeOptions {
   readonly managers?: readonly (string | NodeOptions)[];
   /** Replaces the helper image that is built from the controller's own programs. */
   readonly helperImage?: string;
+  /** An absolute path on the node's host. It replaces the controller's overlay for the node's stacks. */
+  readonly overlay?: string;
 }
 
 export interface ForgeSettings extends ForgeAddress {

@@ -9,6 +9,7 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   MOUNT_NOT_SHARED: "a relative mount outside the stack's folder is not shared with other stacks",
   COMPOSE_VARIABLE_UNSET: 'a Compose file uses a variable that is set in neither `vars` nor a .env file',
   MOUNT_VARIABLE_UNSET: 'the source of a bind mount contains an unset variable, so another host path would be mounted',
+  NODE_OVERLAY_SETTING: "a node's overlay would choose another name or other Compose files than git does",
   ENV_FILE_VANISHED:
     'a .env that the last deploy read from the host is missing, so the stack would fall back to defaults',
   LFS_POINTER: 'the stack uses a file stored in Git LFS, of which the commit holds only a pointer',

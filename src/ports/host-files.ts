@@ -30,7 +30,7 @@ export interface HostEntry {
 export interface StatOptions {
   /** Allows a remote node's answer from the start of the current pass, which needs no call of its own. */
   readonly mayBeStale?: boolean;
-  /** The file is read on the controller, wherever the stack runs. */
+  /** The file is read on the controller, wherever the stack runs, unless it is in an overlay on the node. */
   readonly isControllers?: boolean;
 }
 
@@ -49,10 +49,12 @@ export interface HostSides {
   readonly node: HostPaths;
 }
 
-/** The allowed directories are the controller's. Every other path is the node's. */
+/** The allowed directories are the controller's, except for an overlay on the node. Every other path is the node's. */
 export interface HostFiles extends HostPaths {
   /** A directory laid out like the repository, typically the old checkout. */
   readonly overlay: string | null;
+  /** The overlay is the node's own, from `nodes.NAME.overlay`. */
+  readonly isOverlayOnNode?: boolean;
   /** The directories that `read` may access, including the overlay. */
   readonly allowedDirectories: readonly string[];
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */

@@ -21,7 +21,7 @@ export class RemoteFleet {
   log = '';
   #controller: ChildProcess | null = null;
 
-  constructor(nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string }>>) {
+  constructor(nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string; readonly overlay?: string }>>) {
     const url = this.#clone.file('fleet.git');
     this.#clone.sh('git', 'init', '-q', '--bare', '-b', 'main', url);
     this.#clone.git('remote', 'add', 'origin', url);

@@ -11,6 +11,7 @@ import { getNodeName } from '../../core/state/stack-id.ts';
 import { validateBackupGlobs } from '../../operations/backup/data-locations.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { validateHookReferences } from '../../operations/hooks/validate-references.ts';
+import { hasNodeOverlay } from '../../operations/overlay/setting.ts';
 import { findClaimConflicts, findInternalPortConflict } from '../../operations/reconcile/port-and-name-conflicts.ts';
 import { tolerateMissingKeys } from '../../operations/sops/decrypt.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
@@ -93,8 +94,9 @@ async function collectDiagnostics(ctx: OperationContext): Promise<{
   await Promise.all(
     [...snapshot.fleet.stacks.values()].map(async (stack) => {
       try {
-        // The local resolver serves every node, so that validation contacts none.
-        const resolved = await ctx.resolver.resolve(stack, snapshot, undefined, { closed: true });
+        // The local resolver serves the other nodes, so that validation contacts only those that hold an overlay.
+        const { resolver } = hasNodeOverlay(ctx.deps, stack.name) ? ctx.forStack(stack) : ctx;
+        const resolved = await resolver.resolve(stack, snapshot, undefined, { closed: true });
         const { desired } = resolved;
         claimants.push({ name: stack.name, resolved });
         diagnostics.push(...resolved.diagnostics, ...checkUpdateConfigs(stack, desired));

@@ -12,7 +12,7 @@ import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
-import { parseEngine, parseNodes } from './nodes.ts';
+import { findControllerOverlay, parseEngine, parseNodes } from './nodes.ts';
 import { parseReceivers } from './notify.ts';
 import { parseReconcileSchedule } from './schedule.ts';
 import { parseAccess, resolveAddress, resolveSource } from './source.ts';
@@ -74,7 +74,8 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
 }
 
 function parseOverlay(flags: Flags, config: Controller | null): Pick<DependencyOptions, 'overlay'> {
-  const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? config?.overlay;
+  const configured = findControllerOverlay(config);
+  const overlay = textFlag(flags, 'overlay') ?? (process.env['WINDLASS_OVERLAY'] || undefined) ?? configured;
   if (overlay === undefined) return {};
   if (overlay === '') throw new UsageError('--overlay is empty: name a directory, or `none` to stop using one');
   return { overlay: overlay === 'none' ? null : resolve(overlay) };

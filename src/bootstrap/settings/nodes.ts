@@ -43,7 +43,7 @@ export function parseEngine(
 }
 
 function parseNodeOptions(name: string, node: NodeConfig): NodeOptions {
-  const { host, context, tlsDirectory, sshKeyFile, knownHostsFile, helperImage } = node;
+  const { host, context, tlsDirectory, sshKeyFile, knownHostsFile, helperImage, overlay } = node;
   const setting = `nodes.${name}`;
   const refuse = (problem: string, help: string): never => {
     throw new UsageError(`windlass.yaml: ${setting}${problem}\n  help     ${help}`);
@@ -65,7 +65,20 @@ function parseNodeOptions(name: string, node: NodeConfig): NodeOptions {
     ...(sshKeyFile === undefined ? {} : { sshKeyFile: resolve(sshKeyFile) }),
     ...(knownHostsFile === undefined ? {} : { knownHostsFile: resolve(knownHostsFile) }),
     ...(helperImage === undefined ? {} : { helperImage }),
+    ...(overlay === undefined || isThisHost(name, node) ? {} : { overlay: resolve(overlay) }),
   };
+}
+
+const isThisHost = (name: string, { host, context }: NodeConfig): boolean =>
+  name === LOCAL_NODE && context === undefined && (host === undefined || host.startsWith('unix://'));
+
+/** The overlay on the controller's host, for which `nodes.local.overlay` is another spelling. */
+export function findControllerOverlay(config: Controller | null): string | undefined {
+  const local = config?.nodes?.[LOCAL_NODE];
+  if (local?.overlay === undefined) return config?.overlay;
+  if (config?.overlay !== undefined)
+    throw new UsageError('windlass.yaml: both overlay and nodes.local.overlay are set\n  help     remove one of them');
+  return isThisHost(LOCAL_NODE, local) ? local.overlay : undefined;
 }
 
 /** An address takes the credentials of its node, so it must be of a kind for which that node has them. */

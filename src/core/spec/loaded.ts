@@ -109,6 +109,8 @@ export interface LoadedStack {
   readonly oneShotAttempts: number;
   /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
   readonly declaredServices?: readonly string[];
+  /** Only with an overlay on the node: the settings that the Stack document leaves to Compose's defaults. */
+  readonly defaultedSettings?: readonly ('name' | 'files')[];
   /** The cron expression for checking the registry for moved tags. Absent unless the stack opted in. */
   readonly imageSchedule?: string;
   /** If null, the controller's timeout applies. */
@@ -172,6 +174,8 @@ export interface LoadInput {
   /** The folder name that `git clone` would choose. */
   readonly repositoryName?: string;
   readonly hasOverlay?: boolean;
+  /** The nodes with an overlay of their own. The loader never reads there, so that a node that is down delays no other. */
+  readonly overlayNodes?: readonly string[];
   /** The configured nodes. If absent, any node is accepted. */
   readonly nodes?: readonly string[];
   readonly deployed?: readonly DeployedStack[];

@@ -5,7 +5,7 @@ import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { SyntheticCommit } from '../../state/records/synthetic-commit.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { HookSubject } from '../hooks/load-revision.ts';
-import { leavesRepository } from '../overlay/paths.ts';
+import { isInNodeOverlay, leavesRepository } from '../overlay/paths.ts';
 import { getStacksDir, getTreeDir, MAX_PROJECT_FILE_BYTES, pathWithin } from '../stack-paths.ts';
 import { sealContent } from './sealed-content.ts';
 
@@ -44,10 +44,11 @@ export async function sealHostFiles(
       await hostFiles.read(hostPath, MAX_PROJECT_FILE_BYTES),
       kind === 'secret',
     );
-    const controller = (await hostFiles.getSides?.())?.controller ?? hostFiles;
-    const realPath = (await controller.inspect(hostPath))?.realPath ?? hostPath;
+    const host =
+      (await hostFiles.getSides?.())?.[isInNodeOverlay(hostFiles, hostPath) ? 'node' : 'controller'] ?? hostFiles;
+    const realPath = (await host.inspect(hostPath))?.realPath ?? hostPath;
     let mode = '100644';
-    for await (const entry of controller.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
+    for await (const entry of host.walk(realPath)) if (entry.mode & 0o100) mode = '100755';
     sealed.set(path, { path, hostPath, realPath, mode, ciphertext });
   }
   return [...sealed.values()];

@@ -1,6 +1,10 @@
 // Paths relative to the repository root, where '' is the root.
 import { basename } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
+import type { HostFiles } from '../../ports/host-files.ts';
+
+export const isInNodeOverlay = ({ overlay, isOverlayOnNode }: HostFiles, hostPath: string): boolean =>
+  isOverlayOnNode === true && overlay !== null && isWithin(hostPath, overlay);
 
 const KEEP_FILES: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore']);
 

@@ -49,7 +49,7 @@ function restrictSource(source: ReadOnlySource, signal: AbortSignal): Source {
  * because every stack looks for a `.env` there.
  */
 function restrictHostFiles({ hostFiles, settings }: Dependencies): HostFiles {
-  const { overlay, allowedDirectories } = hostFiles;
+  const { overlay, isOverlayOnNode = false, allowedDirectories } = hostFiles;
   const roots = [overlay, getStacksDir(settings.stateDir)];
   const confirmAbsent =
     <Info>(query: (path: string) => Promise<Info | null>) =>
@@ -61,6 +61,7 @@ function restrictHostFiles({ hostFiles, settings }: Dependencies): HostFiles {
     };
   return {
     overlay,
+    isOverlayOnNode,
     allowedDirectories,
     stat: confirmAbsent((path) => hostFiles.stat(path)),
     inspect: confirmAbsent((path) => hostFiles.inspect(path)),

@@ -12,6 +12,7 @@ import type { ProjectContext } from '../../core/render/project-context.ts';
 import { sandboxProject } from '../../core/render/sandbox.ts';
 import { buildPortsOverride, withGeneration, withoutPorts } from '../../core/render/variant.ts';
 import type { ResolveInput } from '../../ports/container-engine.ts';
+import { checkNodeChoices } from '../overlay/node-choices.ts';
 import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
@@ -31,6 +32,7 @@ export async function buildModel(
 ): Promise<string> {
   warnAboutIgnoredVars(resolution, declaration.environment);
   const inputs = await stageInputs(resolution, declaration);
+  await checkNodeChoices(resolution);
   const folder = await resolution.deps.files.scratch();
   try {
     const scratch = await fillScratch(resolution, folder.directory);

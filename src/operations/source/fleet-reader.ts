@@ -63,7 +63,8 @@ export class FleetReader {
       bundled: settings.bundled,
       repositoryName: getRepositoryName(source.spec.url),
       // An archive may come from a machine with an overlay.
-      hasOverlay: hostFiles.overlay !== null || Boolean(source.variant?.(commit)),
+      hasOverlay: (hostFiles.overlay !== null && !hostFiles.isOverlayOnNode) || Boolean(source.variant?.(commit)),
+      overlayNodes: [...(nodePorts ?? [])].flatMap(([node, ports]) => (ports.hostFiles.isOverlayOnNode ? node : [])),
       ...(settings.acceptsAnyNode
         ? {}
         : { nodes: [...new Set([LOCAL_NODE, ...Object.keys(settings.nodes), ...(nodePorts?.keys() ?? [])])] }),

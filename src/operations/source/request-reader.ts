@@ -71,8 +71,8 @@ export class RequestReader {
   }
 
   async #readHostFile(path: string): Promise<Text> {
-    const { overlay, allowedDirectories } = this.#hostFiles;
-    if (overlay === null && !isAbsolute(path)) return { refused: 'missing' };
+    const { overlay, isOverlayOnNode, allowedDirectories } = this.#hostFiles;
+    if ((overlay === null || isOverlayOnNode) && !isAbsolute(path)) return { refused: 'missing' };
     const hostPath = resolve(overlay ?? '/', path);
     if (isAbsolute(path) && !allowedDirectories.some((directory) => hostPath.startsWith(join(directory, '/'))))
       throw new Fault('HOST_FILE_REFUSED', 'the file is outside the allowed directories');

@@ -201,3 +201,43 @@ describe('a tracked mount source', () => {
     expect(read('config/app.yml')).toBe('2');
   });
 });
+
+describe('an overlay on the node', () => {
+  const declare = (settings: string): void =>
+    push({
+      'compose.yaml': compose('./data:/data'),
+      'stack.yaml': `{ apiVersion: windlass/v1, kind: Stack, ${settings} }`,
+    });
+
+  beforeEach(() => {
+    Object.assign(sim.hostFiles, { isOverlayOnNode: true });
+    write(inOverlay('data/db'), 'rows');
+  });
+
+  it('is used in place, and not remembered for the other nodes', async () => {
+    declare('');
+    await converge();
+    expect([await sources(), storedOverlay(sim.deps.state)]).toEqual([[inOverlay('data')], null]);
+  });
+
+  it('is not read while the fleet is loaded', async () => {
+    declare('files: [compose.yaml, local.yaml], envFiles: [local.env]');
+    const { fleet } = await sim.ctx.reader.read(await sim.source.fetch());
+    expect(fleet.stacks.get('shop')?.layout).toMatchObject({
+      files: ['stacks/shop/compose.yaml', 'stacks/shop/local.yaml'],
+      envFiles: ['stacks/shop/local.env'],
+    });
+  });
+
+  it.each([
+    ['.env', 'COMPOSE_PROJECT_NAME=store', 'name: shop'],
+    ['.env', 'COMPOSE_FILE=compose.yaml:more.yaml', 'files: [compose.yaml]'],
+    ['compose.override.yaml', 'services: {}', 'files: [compose.yaml]'],
+  ])('stops the stack if its %s (%s) chooses what git leaves open', async (file, text, setting) => {
+    write(inOverlay(file), text);
+    declare('');
+    expect(await sources()).toBe('NODE_OVERLAY_SETTING');
+    declare(setting);
+    expect(await sources()).toEqual([inOverlay('data')]);
+  });
+});

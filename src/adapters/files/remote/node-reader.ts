@@ -72,6 +72,14 @@ export class NodeReader {
     return files.map(({ path }) => ids.get(NODE_ROOT + path) ?? null);
   });
 
+  /** Returns the content of the regular file that `stats` describes. The path must hold no link. */
+  async read(path: string, stats: EntryStats): Promise<Uint8Array> {
+    const [entry] = await this.#fetch([path]);
+    if (entry?.kind !== 'file' || BigInt(entry.content.length) !== stats.size)
+      throw this.#createFault(`${path} changed while it was being read`);
+    return entry.content;
+  }
+
   /**
    * Follows links as the node does: in the helper container, an absolute link would lead elsewhere. `stats` is null if
    * the path does not exist, and `isDangling` tells whether a link led there.

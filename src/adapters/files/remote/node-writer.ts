@@ -4,7 +4,7 @@
 // /proc/self/cwd that no link led there, and then acts on names in that folder only.
 import { join, relative } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
-import { isStrictlyWithin } from '../../../core/paths.ts';
+import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import {
   HELPER_TMP,
   type HelperBind,
@@ -56,7 +56,7 @@ export interface WriteTarget {
   readonly node: string;
   /** It is created if it is missing. */
   readonly directory: string;
-  /** STATE/stacks/ID, if the folder belongs to a stack. */
+  /** STATE/stacks/ID, if the folder belongs to a stack or copies are saved there. */
   readonly stackDir: string | null;
 }
 
@@ -73,7 +73,8 @@ export class NodeWriter {
 
   /** Whether other users of the node cannot reach the folder. */
   get isPrivate(): boolean {
-    return this.#target.stackDir !== null;
+    const { directory, stackDir } = this.#target;
+    return stackDir !== null && isWithin(directory, stackDir);
   }
 
   /** Returns the container's path for a path in the stack's directory. */

@@ -11,7 +11,7 @@ import { findChangedFiles } from '../inspect-paths.ts';
 import { PathBlockedError } from '../open-folder.ts';
 import { checkPath, getBaseName, getParentPath } from '../tree-paths.ts';
 import type { Lstat } from './node-reader.ts';
-import { runProgram } from './node-writer.ts';
+import { type NodeWriter, runProgram } from './node-writer.ts';
 import { RemoteMaterialization } from './remote-materialization.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { openRemoteView, walkRemote } from './remote-view.ts';
@@ -32,14 +32,14 @@ export class RemoteFolders implements Files {
   }
 
   async materialize(input: MaterializeInput): Promise<Written> {
-    const { directory, files, signal } = input;
+    const { directory, files } = input;
     const written = await this.#node.write(
       directory,
       async (writer) => {
         for (const file of files) checkPath(file.path);
         return new RemoteMaterialization(input, await openRemoteView(this.#node.reader, directory), writer).run();
       },
-      signal,
+      input,
     );
     if (this.#node.findStackDir(directory) !== dirname(directory)) return written;
     await this.#updateLocalCopy(input).catch((error: unknown) => {
@@ -103,13 +103,14 @@ export class RemoteFolders implements Files {
   }
 
   saveCopy(directory: string, path: string, saveTo: string): Promise<string | null> {
-    return this.#node.write(directory, async (writer) => {
+    const save = async (writer: NodeWriter): Promise<string | null> => {
       checkPath(path);
       const state = await (await openRemoteView(this.#node.reader, directory)).getState(path);
       return state.kind === 'present' && state.stats.isFile()
         ? copyToSaved(writer, path, state.stats.size, saveTo)
         : null;
-    });
+    };
+    return this.#node.write(directory, save, { saveTo });
   }
 
   move(directory: string, from: string, to: string): Promise<void> {

@@ -1,6 +1,7 @@
 // Inspects the paths of another host, such as the sources of absolute bind mounts.
 import { join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
+import { isStrictlyWithin } from '../../../core/paths.ts';
 import type { HostEntry, HostFileStat, HostPaths, MountSourceInfo, StatOptions } from '../../../ports/host-files.ts';
 import type { EntryStats } from '../folder-view.ts';
 import { getFileKind, toHostFileStat } from '../host-files.ts';
@@ -21,6 +22,19 @@ export class RemoteHostFiles implements HostPaths {
       .resolve(path, options?.mayBeStale ? snapshot.lstat : reader.lstat)
       .catch(throwUnreadable);
     return stats && toHostFileStat(stats);
+  }
+
+  /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` below `directory`. */
+  async readBelow(directory: string, path: string, maxBytes: number): Promise<Uint8Array> {
+    const { reader } = this.#node;
+    const describe = (reason: string): string => `${path} on node ${reader.node} ${reason}`;
+    const refuse = (reason: string): Fault => new Fault('HOST_FILE_REFUSED', describe(reason), { data: { path } });
+    const [root, file] = await Promise.all([reader.resolve(directory), reader.resolve(path)]).catch(throwUnreadable);
+    if (file.stats === null) throw new Fault('HOST_FILE_UNREADABLE', describe('does not exist'), { data: { path } });
+    if (!isStrictlyWithin(file.path, root.path)) throw refuse(`leads to ${file.path}, outside the overlay`);
+    if (!file.stats.isFile()) throw refuse('is not a regular file');
+    if (file.stats.size > maxBytes) throw refuse(`is larger than ${maxBytes} bytes`);
+    return reader.read(file.path, file.stats).catch(throwUnreadable);
   }
 
   async inspect(path: string): Promise<MountSourceInfo | null> {

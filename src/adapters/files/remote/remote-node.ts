@@ -36,15 +36,16 @@ export class RemoteNode {
     return join(this.stacksDir, path.slice(this.stacksDir.length + 1).split('/')[0]!);
   }
 
+  /** `saveTo` is where replaced files are kept, for a `directory` that is not a stack's own, such as the overlay. */
   async write<Result>(
     directory: string,
     work: (writer: NodeWriter) => Promise<Result>,
-    signal?: AbortSignal,
+    { signal, saveTo }: { readonly signal?: AbortSignal | undefined; readonly saveTo?: string | undefined } = {},
   ): Promise<Result> {
     const writer = new NodeWriter(this.#helpers, {
       node: this.reader.node,
       directory,
-      stackDir: this.findStackDir(directory),
+      stackDir: this.findStackDir(directory) ?? this.findStackDir(saveTo ?? directory),
     });
     try {
       return await work(writer);

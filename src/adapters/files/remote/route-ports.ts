@@ -18,17 +18,20 @@ export function routeFilePorts(
   local: FilePorts,
   node: RemoteNode,
   isShared: (access: Access) => Promise<boolean>,
+  nodeOverlay?: string,
 ): FilePorts {
   const remote = {
     files: new RemoteFolders(node, local.files),
     plaintextFiles: new RemotePlaintextFiles(node, local.plaintextFiles),
     hostFiles: new RemoteHostFiles(node),
   };
-  const controllerDirectories = [resolve(node.stacksDir, '../scratch'), ...local.hostFiles.allowedDirectories];
+  const scratchDir = resolve(node.stacksDir, '../scratch');
+  const isInNodeOverlay = (path: string): boolean => nodeOverlay !== undefined && isWithin(path, nodeOverlay);
+  const isAllowedOnController = (path: string): boolean =>
+    !isInNodeOverlay(path) && local.hostFiles.allowedDirectories.some((root) => isWithin(path, resolve(root)));
 
   async function isLocal(path: string, access: Access): Promise<boolean> {
-    const isControllers =
-      path === node.stacksDir || controllerDirectories.some((root) => isWithin(path, resolve(root)));
+    const isControllers = path === node.stacksDir || isWithin(path, scratchDir) || isAllowedOnController(path);
     return (isControllers && node.findStackDir(path) === null) || (await isShared(access));
   }
   const getFiles = async (path: string, access: Access): Promise<Files> =>
@@ -60,8 +63,13 @@ export function routeFilePorts(
   const hostFiles: HostFiles = {
     overlay: local.hostFiles.overlay,
     allowedDirectories: local.hostFiles.allowedDirectories,
-    read: (path, maxBytes) => local.hostFiles.read(path, maxBytes),
-    stat: async (path, options) => (options?.isControllers ? local.hostFiles : await getHost(path)).stat(path, options),
+    ...(nodeOverlay === undefined ? {} : { isOverlayOnNode: true }),
+    read: async (path, maxBytes) =>
+      nodeOverlay !== undefined && isInNodeOverlay(path) && !(await isShared('read'))
+        ? remote.hostFiles.readBelow(nodeOverlay, path, maxBytes)
+        : local.hostFiles.read(path, maxBytes),
+    stat: async (path, options) =>
+      (options?.isControllers && !isInNodeOverlay(path) ? local.hostFiles : await getHost(path)).stat(path, options),
     inspect: async (path) => (await getHost(path)).inspect(path),
     async *walk(path) {
       yield* (await getHost(path)).walk(path);

@@ -106,6 +106,12 @@ const Node = Type.Object(
     helperImage: Type.Optional(
       Type.String({ pattern: '^[a-zA-Z0-9][^\\s]{0,499}$', description: 'an image reference' }),
     ),
+    overlay: Type.Optional(
+      Type.String({
+        pattern: '^/+[^/\\u0000][^\\u0000]{0,4094}$',
+        description: "the absolute path of the checkout on this node's host that holds its untracked files and data",
+      }),
+    ),
     id: Type.Optional(Type.String({ minLength: 1 })),
     ip: Type.Optional(Type.String({ minLength: 1 })),
     meshIp: Type.Optional(Type.String({ minLength: 1 })),

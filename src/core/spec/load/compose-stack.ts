@@ -80,6 +80,7 @@ export function buildComposeStack(
     jobs: Object.fromEntries(jobs),
     extensions: project.extensions,
     ...(project.services ? { declaredServices: project.services } : {}),
+    ...(project.defaultedSettings ? { defaultedSettings: project.defaultedSettings } : {}),
     warnings: filterWarnings(diagnostics),
   };
   return { ...declaration, stack, diagnostics };

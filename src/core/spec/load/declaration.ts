@@ -68,6 +68,7 @@ function* readCopy(ctx: LoadContext, site: Site, selection: NodeSelection): Read
           vars: isApp ? {} : ctx.mergeVars(selection.node, document),
           ...(isApp ? {} : { files, envFiles, profiles: spec?.profiles }),
           isSwarm: (spec?.runtime ?? ctx.fleet?.value?.defaults?.runtime) === 'swarm',
+          isOverlayOnNode: ctx.input.overlayNodes?.includes(selection.node) ?? false,
         });
   if (!document && !project) return [];
 

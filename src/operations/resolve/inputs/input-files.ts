@@ -14,6 +14,7 @@ import {
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
+import { isInNodeOverlay } from '../../overlay/paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
 import { stageSealed } from './sealed-inputs.ts';
@@ -104,8 +105,15 @@ async function readHostFile(
     const stat = await resolution.statHost(file.path, { isControllers: true });
     // Compose ignores a folder named .env, such as a Python environment.
     if (stat === null || (stat.kind === 'directory' && isOptional)) return null;
-    const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
     const stagedPath = file.repositoryPath ?? copyTo ?? null;
+    if (stagedPath === null && isInNodeOverlay(resolution.deps.hostFiles, file.path))
+      throw resolution.invalid({
+        code: 'HOST_FILE_REFUSED',
+        summary: `${file.path} is in the node's overlay, but Compose would look for that path on the controller`,
+        help: 'use a relative path',
+        place,
+      });
+    const bytes = await resolution.deps.hostFiles.read(file.path, MAX_HOST_FILE_BYTES);
     resolution.hostFiles.set(file.path, file);
     if (stagedPath !== null) resolution.staged.set(stagedPath, bytes);
     return { bytes, isOnHost: true, stagedPath };

@@ -5,7 +5,7 @@ import type { Place } from '../../diagnostic.ts';
 import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Parsed, parseDocuments } from '../../yaml.ts';
 import type { Reading } from '../batch-reads.ts';
-import { checkNotEncrypted, unreadableFileDiagnostic, wholeFile } from '../diagnostics.ts';
+import { checkNotEncrypted, isMissing, unreadableFileDiagnostic, wholeFile } from '../diagnostics.ts';
 import { guessYamlPaths } from '../file-names.ts';
 import type { ProjectEnvironment } from './project-environment.ts';
 import type { ProjectFiles } from './project-files.ts';
@@ -134,6 +134,10 @@ export class ComposeGraph {
   *#parse(file: ComposeFile): Reading<readonly Parsed[]> {
     const { path, from, place } = file;
     const { text } = yield* this.#files.read(path, place);
+    if (isMissing(text) && this.#files.isOverlayOnNode) {
+      this.hasAllServices = false;
+      return [];
+    }
     if (typeof text !== 'string') {
       this.#markUnread(file);
       if (from === null || text.refused === 'failed')

@@ -47,6 +47,8 @@ export class ProjectEnvironment {
       return [{ path, text, values: parseDotenv(text), isTracked, isEncrypted }];
     }
     if (!requiredBy && (text.refused === 'missing' || text.refused === 'not-a-file')) return [];
+    if (isMissing(text) && this.#files.isOverlayOnNode && !path.startsWith('/'))
+      return [{ path, text: '', values: {}, isTracked, isEncrypted: false }];
     this.isCertain = false;
     this.#files.diagnostics.push(
       requiredBy && isMissing(text)

@@ -20,14 +20,17 @@ export class ProjectFiles {
   /** The real paths of the tracked files that were read. */
   readonly readPaths = new Set<string>();
   readonly hasOverlay: boolean;
+  /** Untracked files read as missing, and are left to the resolver. */
+  readonly isOverlayOnNode: boolean;
   /** Paths outside the folder that belong to the project, with the reference that leads there. */
   readonly #added = new Map<string, Place>();
   #skipsCovered = false;
 
-  constructor(tree: Tree, folder: string, hasOverlay: boolean) {
+  constructor(tree: Tree, folder: string, hasOverlay: boolean, isOverlayOnNode = false) {
     this.tree = tree;
     this.folder = folder;
-    this.hasOverlay = hasOverlay;
+    this.hasOverlay = hasOverlay || isOverlayOnNode;
+    this.isOverlayOnNode = isOverlayOnNode;
   }
 
   *ask(query: Query): Reading<Text> {
@@ -70,7 +73,10 @@ export class ProjectFiles {
     const real = yield* this.addThroughLinks(path, from);
     if (real === null || this.tree.hasFolder(real)) return { text: { refused: 'not-a-file' }, isTracked: true };
     if (!this.tree.entry(real)) {
-      const text: Text = this.hasOverlay ? yield* this.ask({ kind: 'host-file', path: real }) : { refused: 'missing' };
+      const text: Text =
+        this.hasOverlay && !this.isOverlayOnNode
+          ? yield* this.ask({ kind: 'host-file', path: real })
+          : { refused: 'missing' };
       return { text, isTracked: false };
     }
     this.readPaths.add(real);

@@ -3,7 +3,7 @@ import { isWithin } from '../../../paths.ts';
 import type { TreeEntry } from '../../../state/listing.ts';
 import type { Diagnostic, Place } from '../../diagnostic.ts';
 import { splitEnvList } from '../../dotenv.ts';
-import type { Layout, UnusableEntry } from '../../loaded.ts';
+import type { Layout, LoadedStack, UnusableEntry } from '../../loaded.ts';
 import { dirname, join, resolvePath } from '../../repository-path.ts';
 import { type Reading, readText } from '../batch-reads.ts';
 import type { LoadContext } from '../context.ts';
@@ -32,6 +32,7 @@ export interface ProjectOptions {
   readonly profiles?: readonly string[] | undefined;
   /** Like `docker stack deploy`, reads an override file only if it is listed. */
   readonly isSwarm?: boolean;
+  readonly isOverlayOnNode?: boolean;
 }
 
 export interface Project {
@@ -43,6 +44,7 @@ export interface Project {
   readonly isNameCertain: boolean;
   /** Only an untracked env file makes the folder a project. */
   readonly isHostSelected: boolean;
+  readonly defaultedSettings?: LoadedStack['defaultedSettings'];
   /** Null if a file that may declare services was not read. */
   readonly services: readonly string[] | null;
   readonly includes: readonly string[];
@@ -66,7 +68,7 @@ export function* readProject(ctx: LoadContext, options: ProjectOptions): Reading
   const key = `project ${JSON.stringify(options)} ${hasOverlay} ${ctx.tree.identity(options.folder)}`;
   const cached = ctx.getCached<CachedProject>(key);
   if (cached && (yield* isCurrent(ctx, cached))) return cached.project;
-  const files = new ProjectFiles(ctx.tree, options.folder, hasOverlay);
+  const files = new ProjectFiles(ctx.tree, options.folder, hasOverlay, options.isOverlayOnNode);
   const project = yield* buildProject(files, options);
   ctx.cacheIfReadable(key, { project, outside: files.outside, answers: files.answers }, files.diagnostics);
   return project;
@@ -140,6 +142,9 @@ function* buildProject(files: ProjectFiles, options: ProjectOptions): Reading<Pr
     isHostSelected:
       environment.findSource('COMPOSE_FILE')?.isTracked === false &&
       findTracked(files.tree, folder, COMPOSE_FILES).length === 0,
+    ...(options.isOverlayOnNode
+      ? { defaultedSettings: (['name', 'files'] as const).filter((key) => options[key] === undefined) }
+      : {}),
     services: graph.hasAllServices ? [...graph.services] : null,
     includes: [...graph.includes],
     variableIncludes: [...graph.variableIncludes],

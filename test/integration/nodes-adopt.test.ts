@@ -1,0 +1,119 @@
+// Takes over two SSH hosts that run projects from their own checkouts, with PostgreSQL in ./data and an untracked .env.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { Host } from '../hosts/host.ts';
+import { type HostSet, startHosts } from '../hosts/host-set.ts';
+import { RemoteFleet } from '../hosts/remote-fleet.ts';
+
+const IMAGE = 'windlass-test/postgres:15';
+const CHECKOUTS = { attic: '/home/anna/fleet', cellar: '/srv/fleet' };
+const NODES = ['attic', 'cellar'] as const;
+const COMPOSE = `services:
+  db:
+    image: ${IMAGE}
+    network_mode: none
+    environment: { POSTGRES_PASSWORD: "\${DB_PASSWORD:?}" }
+    secrets: [token]
+    volumes: ["./data:/var/lib/postgresql/data"]
+  web:
+    image: ${IMAGE}
+    network_mode: none
+    entrypoint: [sleep, 1d]
+    stop_signal: SIGKILL
+    volumes: ["./site:/site"]
+secrets:
+  token: { file: ./token }
+`;
+
+let set: HostSet<(typeof NODES)[number]>;
+let fleet: RemoteFleet;
+
+const getPassword = (host: Host): string => `only-in-the-dotenv-of-${host.name}`;
+const inspect = (host: Host): Promise<string> =>
+  host.docker('inspect', '-f', '{{.Id}} {{range .Mounts}}{{if .RW}}{{.Source}}{{end}}{{end}}', 'shop-db-1');
+const query = (host: Host, sql: string): Promise<string> =>
+  host.docker('exec', 'shop-db-1', 'psql', '-h', '127.0.0.1', '-U', 'postgres', '-Atc', sql);
+const waitForDatabase = (host: Host): Promise<string> =>
+  fleet.waitFor(
+    () => host.docker('exec', 'shop-db-1', 'pg_isready', '-h', '127.0.0.1').catch(String),
+    (status) => status.endsWith('accepting connections'),
+  );
+
+function writeToCheckout(node: (typeof NODES)[number], files: Readonly<Record<string, string>>): void {
+  for (const [path, text] of Object.entries(files)) {
+    const file = join(set.hosts[node].disk, CHECKOUTS[node], path);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, text);
+  }
+}
+
+async function windlass(...args: string[]): Promise<string> {
+  const { code, out, err } = await fleet.runInProcess(...args);
+  expect(code, out + err).toBe(0);
+  expect(out + err).not.toContain('only-in-the');
+  return out;
+}
+
+beforeAll(async () => {
+  set = await startHosts([...NODES], { images: [IMAGE] });
+  fleet = new RemoteFleet(
+    Object.fromEntries(NODES.map((node) => [node, { ...set.hosts[node].getSettings(), overlay: CHECKOUTS[node] }])),
+  );
+  fleet.push({
+    'shop/compose.yaml': COMPOSE,
+    'shop/site/index.html': 'one',
+    'shop/stack.yaml': `{ apiVersion: windlass/v1, kind: Stack, adopt: true, nodes: [${NODES}] }`,
+  });
+  const start = NODES.map(async (node) => {
+    const host = set.hosts[node];
+    writeToCheckout(node, {
+      'shop/compose.yaml': COMPOSE,
+      'shop/site/index.html': 'one',
+      'shop/site/upload': ', uploaded',
+      'shop/.env': `DB_PASSWORD=${getPassword(host)}\n`,
+      'shop/token': `only-in-the-file-of-${node}`,
+    });
+    await host.exec('env', '-u', 'DOCKER_HOST', '-C', `${CHECKOUTS[node]}/shop`, 'docker', 'compose', 'up', '-d');
+    await waitForDatabase(host);
+    await query(host, `create table orders as select '${node}' as node, generate_series(1, 1000)`);
+  });
+  await Promise.all([...start, fleet.initTrust()]);
+}, 240_000);
+
+afterAll(async () => {
+  await fleet?.dispose();
+  await set?.stop();
+});
+
+it('keeps the databases running, with their data in place', { timeout: 120_000 }, async () => {
+  const hosts = Object.values(set.hosts);
+  const before = await Promise.all(hosts.map(inspect));
+  await windlass('apply', '--yes');
+  expect(await Promise.all(hosts.map(inspect))).toEqual(before);
+});
+
+it('follows the .env on the node, and writes tracked files into its checkout', { timeout: 120_000 }, async () => {
+  const { attic } = set.hosts;
+  writeToCheckout('attic', { 'shop/.env': 'DB_PASSWORD=only-in-the-edited-file\n' });
+  fleet.push({ 'shop/site/index.html': 'two' });
+  await windlass('apply', '--yes');
+  expect(await attic.docker('exec', 'shop-db-1', 'printenv', 'POSTGRES_PASSWORD')).toBe('only-in-the-edited-file');
+  expect(await attic.docker('exec', 'shop-web-1', 'cat', '/site/index.html', '/site/upload')).toBe('two, uploaded');
+});
+
+it('backs up the data of each checkout, and restores it there', { timeout: 240_000 }, async () => {
+  for (const node of NODES) {
+    const archive = (await windlass('backup', `shop@${node}`)).trim();
+    await waitForDatabase(set.hosts[node]);
+    await query(set.hosts[node], 'drop table orders');
+    await fleet.submitRequest(`restore-${node}`, 'restore', `shop@${node}`, '--archive', archive);
+  }
+  await windlass('run', '--once');
+  for (const node of NODES) {
+    const host = set.hosts[node];
+    await waitForDatabase(host);
+    expect(await query(host, 'select node, count(*) from orders group by node')).toBe(`${node}|1000`);
+    expect(await inspect(host)).toContain(` ${CHECKOUTS[node]}/shop/data`);
+  }
+});
