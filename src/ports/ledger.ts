@@ -2,7 +2,7 @@
 // Calls are synchronous, and each write is on disk (fsync) when it returns.
 import type { RequestSnapshot } from '../core/request/lifecycle.ts';
 import type { StoredPolicy } from '../core/trust/policy/policy-chain.ts';
-import type { SpentFacts } from '../core/trust/request/request-evaluation.ts';
+import type { ReceivedCancellation, SpentFacts } from '../core/trust/request/request-evaluation.ts';
 import type { SignedObject } from './source.ts';
 
 export interface Claim {
@@ -51,13 +51,12 @@ export interface Receipt {
   readonly endedAtMs: number | null;
 }
 
-/**
- * A stored rejection or withdrawal. It is verified again for each trust snapshot, like the statements in the
- * repository.
- */
+/** A stored rejection or withdrawal. */
 export interface StoredStopStatement {
   readonly statementId: string;
   readonly object: SignedObject;
+  /** Null if a release before ledger version 6 stored it. */
+  readonly received: ReceivedCancellation | null;
 }
 
 export interface LedgerOrigin {
@@ -90,9 +89,9 @@ export interface Ledger {
 
   /**
    * Stores a verified rejection or withdrawal permanently, because anyone with push access can delete its tag.
-   * Idempotent.
+   * The first call for a statement counts.
    */
-  putStop(statementId: string, object: SignedObject): void;
+  putStop(object: SignedObject, received: ReceivedCancellation): void;
   stops(): readonly StoredStopStatement[];
 
   acceptedTip(): string | null;

@@ -1,6 +1,7 @@
 // The Ledger port on SQLite. It has its own file, so restoring other state cannot roll back replay protection.
 import { isReachable, isTerminal, type RequestSnapshot, type RequestState } from '../../core/request/lifecycle.ts';
 import type { StoredPolicy } from '../../core/trust/policy/policy-chain.ts';
+import type { ReceivedCancellation } from '../../core/trust/request/request-evaluation.ts';
 import type { Claim, ClaimResult, Ledger, LedgerOrigin, Receipt } from '../../ports/ledger.ts';
 import { type Migration, openDatabase, type Row } from './database.ts';
 
@@ -74,6 +75,10 @@ export const LEDGER_SCHEMA: readonly Migration[] = [
     what: 'record the first accepted tip; it is unknown for an existing ledger',
     sql: 'ALTER TABLE beginnings ADD COLUMN tip TEXT',
   },
+  {
+    what: 'record the signer of each rejection and withdrawal, and the rules at that time',
+    sql: 'ALTER TABLE stops ADD COLUMN received TEXT',
+  },
 ];
 
 /** A request can reach these states only after it was claimed. */
@@ -109,10 +114,11 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
   const deleteExpiredSeen = database.prepare('DELETE FROM seen WHERE until_ms < ?');
   const selectSeen = database.prepare('SELECT at_ms FROM seen WHERE fleet = ? AND statement = ?');
   const insertStop = database.prepare(
-    'INSERT OR IGNORE INTO stops (fleet, statement, oid, type, bytes) VALUES (?, ?, ?, ?, ?)',
+    `INSERT INTO stops (fleet, statement, oid, type, bytes, received) VALUES (?, ?, ?, ?, ?, ?)
+     ON CONFLICT DO UPDATE SET received = excluded.received WHERE received IS NULL`,
   );
   const selectStops = database.prepare(
-    'SELECT statement, oid, type, bytes FROM stops WHERE fleet = ? ORDER BY statement',
+    'SELECT statement, oid, type, bytes, received FROM stops WHERE fleet = ? ORDER BY statement',
   );
   const selectTip = database.prepare('SELECT tip FROM tips WHERE fleet = ?');
   const upsertTip = database.prepare('INSERT OR REPLACE INTO tips (fleet, tip) VALUES (?, ?)');
@@ -217,8 +223,8 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
       return row === undefined ? null : Number(row['at_ms']);
     },
 
-    putStop(statementId, { oid, type, bytes }) {
-      database.write('disk', () => insertStop.run(fleet, statementId, oid, type, bytes));
+    putStop({ oid, type, bytes }, received) {
+      database.write('disk', () => insertStop.run(fleet, received.statement.id, oid, type, bytes, JSON.stringify(received)));
     },
     stops: () =>
       selectStops.all(fleet).map((row) => ({
@@ -228,6 +234,7 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
           type: row['type'] === 'tag' ? 'tag' : 'commit',
           bytes: Uint8Array.from(row['bytes'] as Uint8Array),
         },
+        received: JSON.parse(String(row['received'])) as ReceivedCancellation | null,
       })),
 
     acceptedTip() {

@@ -1,5 +1,7 @@
-// Keeps signed rejections and withdrawals in the ledger, because anyone with push access can overwrite their tags.
-import type { PolicySigners } from '../../core/trust/policy/policy-signers.ts';
+// Keeps signed rejections and withdrawals in the ledger, because anyone with push access can overwrite their tags,
+// and because a revoked key or a new policy must not revive a request.
+import { loadPolicySigners, type PolicySigners } from '../../core/trust/policy/policy-signers.ts';
+import type { ReceivedCancellation } from '../../core/trust/request/request-evaluation.ts';
 import { parseStatement, type Statement, type StatementClaims, verifyStatement } from '../../core/trust/statement.ts';
 import type { TrustAnchor } from '../../core/trust/trust-anchor.ts';
 import type { SignedObject } from '../../ports/source.ts';
@@ -18,12 +20,23 @@ const isCancellation = ({ type, fleet, ref, environment }: StatementClaims, anch
   environment === anchor.environment;
 
 /** Does nothing for other statements. */
-export function storeCancellation(
-  { anchor, ledger }: PolicySnapshot,
-  statement: Statement,
-  object: SignedObject,
-): void {
-  if (isCancellation(statement, anchor)) ledger.putStop(statement.id, object);
+export function storeCancellation({ anchor, ledger, chain }: PolicySnapshot, statement: Statement, object: SignedObject): void {
+  if (chain.effective && isCancellation(statement, anchor))
+    ledger.putStop(object, { statement, rules: chain.effective.policy.rules });
+}
+
+export async function listReceivedCancellations(snapshot: PolicySnapshot): Promise<readonly ReceivedCancellation[]> {
+  const { anchor, ledger, chain, atMs } = snapshot;
+  // An earlier release verified these without recording the signer, whose key may have been revoked since.
+  const unnamed = ledger.stops().filter(({ received }) => received === null);
+  if (unnamed.length > 0 && chain.effective) {
+    const signers = await loadPolicySigners(chain.effective, new Uint8Array());
+    for (const { object } of unnamed) {
+      const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
+      if (reading.kind === 'statement') storeCancellation(snapshot, reading.statement, object);
+    }
+  }
+  return ledger.stops().flatMap(({ received }) => (received && isCancellation(received.statement, anchor) ? received : []));
 }
 
 /** Stores the rejections and withdrawals about files that are not on the branch. Such a file may be merged later. */

@@ -5,6 +5,7 @@ import { evaluateRequest } from '../../core/trust/request/evaluate-request.ts';
 import { parseRequestPath } from '../../core/trust/request/request-file.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { readBoundedFile } from './bounded-file.ts';
+import { listReceivedCancellations } from './cancellations.ts';
 import { readRecordedRemovals } from './recorded-removals.ts';
 import { placeStatements, readRequestStatements, verifyRequestStatements } from './request-statements.ts';
 import { indexUnmergedCommits } from './statement-index.ts';
@@ -41,6 +42,7 @@ export async function previewRequests(
   const statements = signers && (await verifyRequestStatements(trust, signers, objects.values(), { isPreview: true }));
   const changes = [...(await deps.source.history(commit, 'requests')), ...(await deps.source.history(tip, 'requests'))];
   const recordedRemovals = readRecordedRemovals(ledger, tip, presentIds);
+  const received = await listReceivedCancellations(trust);
   const requests: EvaluatedRequest[] = [];
   for (const { id, path, oid, bytes, isRegularBlob, subject } of files) {
     const history = { path, bytes, changes, recordedRemovals };
@@ -49,6 +51,7 @@ export async function previewRequests(
       bytes,
       tip: { tip: commit, descendsFromGenesis, descendsFromAccepted, isRegularBlob },
       statements: await placeStatements(deps, trust, statements?.get(subject) ?? [], history),
+      received,
       policy: chain.effective,
       anchor,
       spent: ledger.spent(),

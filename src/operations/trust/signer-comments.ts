@@ -26,7 +26,8 @@ export async function listSignerComments(trust: TrustSnapshot, id: string): Prom
   const subject = request?.evaluation.subject ?? ledger.snapshot(id)?.subject ?? null;
   if (subject === null || chain.effective === null) return [];
   const signers = await loadPolicySigners(chain.effective, anchor.revoked);
-  const statements = new Map([...ledger.stops().map(({ object }) => [object.oid, object] as const), ...objects]);
+  const stops = ledger.stops();
+  const statements = new Map([...stops.map(({ object }) => [object.oid, object] as const), ...objects]);
   const comments: (SignerComment & { readonly datedMs: number })[] = [];
   const listed = new Set<string>();
   for (const object of statements.values()) {
@@ -35,10 +36,12 @@ export async function listSignerComments(trust: TrustSnapshot, id: string): Prom
     const reason = readStatementReason(object);
     if (reason === null || reason === '') continue;
     const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
-    if (reading.kind !== 'statement') continue;
-    const { type, principal, oid, datedMs, fleet, ref, environment } = reading.statement;
+    const statement =
+      reading.kind === 'statement' ? reading.statement : stops.find((stop) => stop.object.oid === object.oid)?.received?.statement;
+    if (!statement) continue;
+    const { type, principal, oid, datedMs, fleet, ref, environment } = statement;
     if (fleet !== anchor.fleetId || ref !== anchor.ref || environment !== anchor.environment) continue;
-    const key = getCopyKey(reading.statement);
+    const key = getCopyKey(statement);
     if (listed.has(key)) continue;
     listed.add(key);
     comments.push({ type, principal, oid, reason, datedMs });

@@ -11,7 +11,7 @@ import type { StatementEntry } from '../../state/records/statement-index.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findAlteredRequests } from './altered-requests.ts';
 import { readBoundedFile } from './bounded-file.ts';
-import { storeEarlyCancellations } from './cancellations.ts';
+import { listReceivedCancellations, storeEarlyCancellations } from './cancellations.ts';
 import { loadPolicySnapshot, type PolicySnapshot } from './policy-snapshot.ts';
 import { readRecordedRemovals } from './recorded-removals.ts';
 import { placeStatements, readRequestStatements, verifyRequestStatements } from './request-statements.ts';
@@ -87,6 +87,7 @@ export async function loadTrustSnapshot(
       unmatchedEntries,
     );
   }
+  const received = await listReceivedCancellations(policySnapshot);
   const claimDescriptions = new Map(ledger.claims().map(({ id, subject }) => [subject, describeClaim(ledger, id)]));
   const evaluate = (
     path: string,
@@ -99,6 +100,7 @@ export async function loadTrustSnapshot(
       bytes,
       tip: { tip, descendsFromGenesis, descendsFromAccepted, isRegularBlob },
       statements: placed.get(path) ?? [],
+      received,
       policy: effective,
       anchor,
       spent: { ...spent, sinceMs: spent.sinceMs ?? 0 },

@@ -271,9 +271,10 @@ describe('the ledger', () => {
 
   it('keeps the exact bytes of each rejection and withdrawal, once', () => {
     const object = { oid: 'd'.repeat(40), type: 'tag' as const, bytes: Uint8Array.of(0, 255, 10) };
-    open().putStop('s1', object);
-    open().putStop('s1', { ...object, oid: 'e'.repeat(40) });
-    expect(open().stops()).toEqual([{ statementId: 's1', object }]);
+    const received = { statement: { id: 's1', principal: 'bert' }, rules: [] };
+    open().putStop(object, received);
+    open().putStop({ ...object, oid: 'e'.repeat(40) }, { ...received, rules: [{ operation: 'purge' }] });
+    expect(open().stops()).toEqual([{ statementId: 's1', object, received }]);
     expect(open('fleet-other').stops()).toEqual([]);
   });
 

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, vi } from 'vitest';
 import { previewPrune } from '../../../src/app/deployments/prune.ts';
 import { recordRollback } from '../../../src/app/deployments/rollback.ts';
@@ -432,6 +433,62 @@ describe('a request', () => {
     expect(await fleet.poll()).toEqual({
       one: 'awaitingApprovals approvals-missing',
       two: 'rejected rejected-by-approver',
+    });
+  });
+
+  describe('with a cancellation that was fetched before the merge', () => {
+    const revoke = (fleet: Fleet, key: string): void =>
+      writeFileSync(join(fleet.dir, 'revoked'), readFileSync(join(fleet.dir, `${key}.pub`)));
+    const text = (fleet: Fleet): string =>
+      `apiVersion: windlass/v1\nkind: Purge\nstack: shop\nvolumes: all\nreason: old\nexpires: ${formatInstant(Math.floor((fleet.sim.clock.nowMs() + 48 * HOUR) / 1000) * 1000)}\n`;
+    const publishPolicy = (fleet: Fleet, version: number, approvers: string): string => {
+      const path = `trust/policy/v000${version}.yaml`;
+      const previous = fleet.subject(`trust/policy/v000${version - 1}.yaml`);
+      const rule = `approvers: [${approvers}]\n    threshold: 1`;
+      fleet.commit({ [path]: fleet.policy(version).replace('approvers: [bert, cleo]\n    threshold: 2', rule) });
+      for (const admin of ['anna', 'bert'])
+        fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy: previous }), admin);
+      return fleet.subject(path);
+    };
+    const downgradeLedger = (fleet: Fleet): void => {
+      fleet.ctx.deps.trust!.ledger!.close();
+      const raw = new DatabaseSync(join(fleet.sim.dir, 'ledger.db'));
+      raw.exec('ALTER TABLE stops DROP COLUMN received; PRAGMA user_version=5;');
+      raw.close();
+      fleet.open();
+    };
+
+    it.each([
+      ['its key is revoked', 'reject', 'cleo', 'rejected rejected-by-approver'],
+      ['its key is revoked before an upgrade', 'reject', 'cleo', 'rejected rejected-by-approver'],
+      ['its signer stops being an approver', 'reject', 'cleo', 'rejected rejected-by-approver'],
+      ['the requester gets another key', 'withdraw', 'anna', 'withdrawn withdrawn-by-requester'],
+      ['its signer never was an approver', 'reject', 'anna', 'succeeded done'],
+    ])('when %s', async (change, type, signer, outcome) => {
+      const fleet = await open();
+      let policy = publishPolicy(fleet, 2, 'bert, cleo');
+      const file = text(fleet);
+      const subject = createHash('sha256').update(file).digest('hex');
+      const tag = fleet.tag(fleet.message(type, subject, { policy }), signer);
+      await fleet.poll();
+      fleet.git('tag', '-d', tag);
+      let requester = 'anna';
+      if (change.includes('upgrade')) downgradeLedger(fleet);
+      if (change.includes('revoked')) revoke(fleet, signer);
+      else if (change.includes('approver')) policy = publishPolicy(fleet, 3, 'bert');
+      else {
+        const key = (name: string): string => readFileSync(join(fleet.dir, `${name}.pub`), 'utf8').trim();
+        const path = 'trust/policy/v0003.yaml';
+        requester = 'mallory';
+        fleet.commit({ [path]: fleet.policy(3).replace(key('anna'), key(requester)) });
+        for (const admin of ['anna', 'bert', requester])
+          fleet.commit({}, fleet.message('policy', fleet.subject(path), { policy }), admin);
+        policy = fleet.subject(path);
+      }
+      fleet.commit({ 'requests/one.yaml': file }, fleet.message('request', subject, { policy }), requester);
+      fleet.approve(subject, 'bert', { policy });
+      expect(await fleet.poll()).toEqual({ one: outcome });
+      expect(fleet.removed).toEqual(outcome === 'succeeded done' ? ['shop_data'] : []);
     });
   });
 

@@ -18,6 +18,7 @@ import type {
   EvaluateRequestInput,
   EvaluationState,
   IgnoredStatement,
+  ReceivedCancellation,
   RequestEvaluation,
   SeenStatement,
 } from './request-evaluation.ts';
@@ -144,7 +145,8 @@ class Evaluation {
   }
 
   #applyRules(file: RequestFile, policy: PolicyVersion, statements: readonly SeenStatement[]): RequestEvaluation {
-    const verified = this.#selectVerified(statements, file, policy);
+    const received = (this.#input.received ?? []).filter(({ statement }) => statement.subject === file.sha256);
+    const verified = this.#selectVerified(statements, received, file, policy);
     const cancellations = verified.filter(({ statement }) => isCancellation(statement));
     const supporting = this.#selectSupporting(verified, file, policy);
     const requests = supporting.filter(({ statement }) => statement.type === 'request');
@@ -186,7 +188,10 @@ class Evaluation {
       if (other !== requestStatement)
         this.#ignore(other.statement, explainExtraRequest(requestStatement, other, maxLifetimeMs));
 
-    const cancelled = this.#findCancellation(cancellations, rules, requester.principal);
+    const isApprover = (name: string): boolean =>
+      rules.some(({ rule }) => (rule.approvers ?? []).includes(name)) ||
+      received.some((rejection) => wasRejectedByApprover(file, rejection, name));
+    const cancelled = this.#findCancellation(cancellations, isApprover, requester.principal);
     if (cancelled !== null) return cancelled;
     if (!isRequestLifetimeAllowed(requestStatement))
       return this.#refuse(
@@ -209,14 +214,17 @@ class Evaluation {
   /** Selects the verified statements for this fleet, ref and environment, without duplicates, in first-seen order. */
   #selectVerified(
     statements: readonly SeenStatement[],
+    received: readonly ReceivedCancellation[],
     file: RequestFile,
     policy: PolicyVersion,
   ): readonly VerifiedStatement[] {
     const { anchor, nowMs } = this.#input;
-    const verified: VerifiedStatement[] = [];
-    const verifiedNonces = new Set(
-      statements.flatMap(({ reading }) => (reading.kind === 'statement' ? [reading.statement.nonce] : [])),
+    const valid = statements.flatMap(({ reading }) => (reading.kind === 'statement' ? [reading.statement] : []));
+    const noLongerValid = received.flatMap(({ statement }) => (valid.some(({ id }) => id === statement.id) ? [] : statement));
+    const verified = noLongerValid.map(
+      (statement): VerifiedStatement => ({ statement, firstSeenMs: nowMs, isAfterBeginning: false, laterRemoval: undefined }),
     );
+    const verifiedNonces = new Set([...valid, ...noLongerValid].map(({ nonce }) => nonce));
     for (const { reading, firstSeenMs, isAfterBeginning, laterRemoval } of statements) {
       if (reading.kind === 'none') continue;
       if (reading.kind === 'refused') {
@@ -320,10 +328,9 @@ class Evaluation {
   /** Returns the final result if an approver rejected the request or the requester withdrew it. */
   #findCancellation(
     cancellations: readonly VerifiedStatement[],
-    rules: readonly MatchingRule[],
+    isApprover: (name: string) => boolean,
     requester: string,
   ): RequestEvaluation | null {
-    const isApprover = (name: string) => rules.some(({ rule }) => (rule.approvers ?? []).includes(name));
     const rejection = cancellations.find(
       ({ statement }) => statement.type === 'reject' && isApprover(statement.principal),
     )?.statement;
@@ -422,6 +429,11 @@ class Evaluation {
     this.#ignored.push({ oid, statementId: id, principal, reason, detail });
   }
 }
+
+const wasRejectedByApprover = (file: RequestFile, { statement, rules }: ReceivedCancellation, name: string): boolean =>
+  statement.type === 'reject' &&
+  statement.principal === name &&
+  findRequestRules(file.request, { policy: { rules } }, 0).approvers.includes(name);
 
 /** Explains why an additional request statement is ignored. */
 function explainExtraRequest(

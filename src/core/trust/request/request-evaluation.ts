@@ -1,9 +1,10 @@
 // Defines the input and the result of evaluating a request. The result is printed by `requests -o json`.
 import type { Diagnostic } from '../../spec/diagnostic.ts';
+import type { PolicyRule } from '../../spec/kinds/policy.ts';
 import type { Request } from '../../spec/kinds/request.ts';
 import type { IgnoredCode, RequestRefusalCode, RequestStateCode } from '../authorisation-codes.ts';
 import type { PolicyVersion } from '../policy/policy-file.ts';
-import type { StatementVerification } from '../statement.ts';
+import type { Statement, StatementVerification } from '../statement.ts';
 import type { TrustAnchor } from '../trust-anchor.ts';
 
 /** Describes the branch tip that contains the request. */
@@ -29,6 +30,13 @@ export interface SeenStatement {
   readonly laterRemoval?: string | undefined;
 }
 
+/** A rejection or withdrawal as it was verified on arrival. A later revocation or policy does not undo it. */
+export interface ReceivedCancellation {
+  readonly statement: Statement;
+  /** The rules that were in effect, which say whether the signer was an approver. */
+  readonly rules: readonly PolicyRule[];
+}
+
 /** The IDs, contents and nonces that earlier claims consumed. */
 export interface SpentFacts {
   readonly ids: ReadonlySet<string>;
@@ -44,6 +52,8 @@ export interface EvaluateRequestInput {
   readonly bytes: Uint8Array;
   readonly tip: TipFacts;
   readonly statements: readonly SeenStatement[];
+  /** The ledger's rejections and withdrawals for this anchor, about any file. */
+  readonly received?: readonly ReceivedCancellation[];
   /** The policy in effect. Without one, every request is refused. */
   readonly policy: PolicyVersion | null;
   readonly anchor: TrustAnchor;

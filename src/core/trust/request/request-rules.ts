@@ -1,6 +1,6 @@
 // Combines the policy rules that apply to a request: its requesters, approvers, threshold and maximum lifetime.
+import type { Policy } from '../../spec/kinds/policy.ts';
 import { getRequestOperation, listAffectedStacks, type Request } from '../../spec/kinds/request.ts';
-import type { PolicyVersion } from '../policy/policy-file.ts';
 import { findPolicyRule, getMaxLifetimeMs, type MatchingRule } from '../policy/policy-rule.ts';
 
 export interface RequestRules {
@@ -20,7 +20,7 @@ export interface RequestRules {
 
 export function findRequestRules(
   request: Request,
-  { policy }: Pick<PolicyVersion, 'policy'>,
+  { policy }: { readonly policy: Pick<Policy, 'rules'> },
   maxLifetimeMs: number,
 ): RequestRules {
   const stackRules = listAffectedStacks(request).map((stack) => ({
