@@ -12,8 +12,8 @@ export const VERBOSE_FLAG: Flag = {
 };
 
 const SILENCE_MS = 30_000;
-/** Compose reports each resource up to four times, after Windlass has announced the change. */
-const COMPOSE_EVENT = /^(?:Container|Network|Volume) /;
+/** Compose reports each resource up to four times. Only the start of a container adds to what Windlass has announced. */
+const COMPOSE_EVENT = /^(?:Container (?!\S+ Started$)|Network |Volume )/;
 
 /** Text progress marks a failed step but omits its error, which the command prints once, with its code and help. */
 export async function createProgressObserver(io: Io, flags: Flags): Promise<Observer> {
