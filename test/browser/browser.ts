@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path';
 import type { AxeResults } from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { until } from '../e2e/fleet.ts';
+import type { PrivateNetwork } from './private-network.ts';
 import type { SampleFleet } from './sample-fleet.ts';
 
 export interface PageOptions {
@@ -24,7 +25,7 @@ export interface WatchedPage {
   readonly problems: readonly string[];
 }
 
-export function launchBrowser(): Promise<Browser> {
+export function launchBrowser(network?: PrivateNetwork): Promise<Browser> {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
   // The headless shell comes first, because the whole browser builds a window for each profile, at four times the cost.
   const names = ['chromium-headless-shell', 'chromium', 'chromium-browser'];
@@ -35,7 +36,9 @@ export function launchBrowser(): Promise<Browser> {
   const args = ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update'];
   // The browser cannot resolve any name, so neither it nor a page reaches another host.
   args.push('--disable-sync', '--no-first-run', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1');
-  return chromium.launch({ executablePath, args });
+  if (!network) return chromium.launch({ executablePath, args });
+  const env = { ...process.env, WINDLASS_NETWORK: network.path, WINDLASS_CHROMIUM: executablePath };
+  return chromium.launch({ executablePath: join(import.meta.dirname, 'chromium-in-network'), args, env });
 }
 
 /** Opens `route`, such as `/backups`, in a new browser profile. Close it with `page.context().close()`. */

@@ -13,6 +13,7 @@ import {
   type WatchedPage,
 } from './browser.ts';
 import { BUILD_FOLDER, buildDashboard } from './build.ts';
+import { type PrivateNetwork, startPrivateNetwork } from './private-network.ts';
 import { SampleFleet } from './sample-fleet.ts';
 
 export interface Dashboard {
@@ -36,13 +37,15 @@ export function setUpDashboard(): Dashboard {
   const screenshots = process.env['WINDLASS_SCREENSHOTS'];
   const opened: WatchedPage[] = [];
   let sample: SampleFleet;
+  let network: PrivateNetwork;
   let browser: Browser;
 
   beforeAll(async () => {
     await buildDashboard();
     sample = attachTo ? new SampleFleet(attachTo) : await SampleFleet.create(`wlt-ui${process.pid % 10_000}-`);
     if (!attachTo) await sample.populate();
-    browser = await launchBrowser();
+    network = await startPrivateNetwork(Number(new URL(sample.url).port));
+    browser = await launchBrowser(network);
   }, 600_000);
 
   afterEach(async () => {
@@ -59,6 +62,7 @@ export function setUpDashboard(): Dashboard {
 
   afterAll(async () => {
     await browser?.close();
+    network?.close();
     if (!attachTo) await sample?.dispose();
   });
 
