@@ -91,7 +91,7 @@ export class BackupSchedule {
     const { ctx, log } = this.#options;
     if (!snapshot.fleet.stacks.has(name)) return;
     try {
-      const removed = (await new ArchiveCatalog(ctx.deps).prune(snapshot, name, true)).filter(
+      const removed = (await new ArchiveCatalog(ctx.deps).prune(snapshot, name, true, { isScheduled: true })).filter(
         (archive) => !archive.isKept,
       );
       for (const { id, why } of removed)

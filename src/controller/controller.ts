@@ -2,7 +2,7 @@
 // The loop is level-triggered: its actions depend on the current state, never on the event that triggered it.
 
 import { Fault } from '../core/fault.ts';
-import { getNodeName } from '../core/state/stack-id.ts';
+import { FLEET, getNodeName } from '../core/state/stack-id.ts';
 import { backoffMs } from '../core/status/backoff.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
@@ -23,7 +23,7 @@ import type { ControllerActivity, WorkTiming } from './activity.ts';
 import { BACKUP_CHECK_MS, BackupSchedule } from './backup-schedule.ts';
 import { DependencyGate } from './dependency-gate.ts';
 import { DrillSchedule } from './drill-schedule.ts';
-import { FLEET, FleetStatus } from './fleet-status.ts';
+import { FleetStatus } from './fleet-status.ts';
 import { HeadStart } from './head-start.ts';
 import { Nodes } from './nodes.ts';
 import type { Notifier } from './notifications/notifier.ts';

@@ -1,11 +1,10 @@
 // Keeps the Ready condition of the whole fleet, which reflects the source and the nodes.
 import type { Fault } from '../core/fault.ts';
+import { FLEET } from '../core/state/stack-id.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
 import { readRewrittenTip } from '../operations/source/accept-revision.ts';
 import type { ControllerScope } from './scope.ts';
 
-/** The pseudo stack that holds the conditions and events of the whole fleet. */
-export const FLEET = '@fleet';
 /** The condition reasons for a reachable source whose newest commit is rejected. */
 const REJECTION_REASONS: Readonly<Record<string, 'HistoryRewritten' | 'NotVerified'>> = {
   HISTORY_REWRITTEN: 'HistoryRewritten',

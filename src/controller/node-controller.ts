@@ -2,7 +2,7 @@
 
 import { raceAbort, waitAtMost } from '../core/async/race.ts';
 import { Fault } from '../core/fault.ts';
-import { getNodeName } from '../core/state/stack-id.ts';
+import { FLEET, getNodeName } from '../core/state/stack-id.ts';
 import type { Observer } from '../engine/observer.ts';
 import { removeExpiredHookJobs } from '../operations/hooks/job-cleanup.ts';
 import { removeUnusedBuiltImages } from '../operations/images/built-images.ts';
@@ -11,7 +11,6 @@ import { removeExpiredData } from '../operations/restore/retained-data.ts';
 import type { ActiveDeploys } from './active-deploys.ts';
 import type { DependencyGate } from './dependency-gate.ts';
 import type { FleetStatus } from './fleet-status.ts';
-import { FLEET } from './fleet-status.ts';
 import { IMAGE_CHECK_MS, runDueImageChecks } from './image-schedule.ts';
 import { NodeMonitor } from './node-monitor.ts';
 import { Pruner } from './pruner.ts';

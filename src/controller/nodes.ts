@@ -2,12 +2,12 @@
 import { waitAtMost } from '../core/async/race.ts';
 import { isEngineUnavailable } from '../core/engine-availability.ts';
 import { Fault } from '../core/fault.ts';
-import { getNodeName } from '../core/state/stack-id.ts';
+import { FLEET, getNodeName } from '../core/state/stack-id.ts';
 import { closeAbandonedRuns } from '../operations/guards/interrupted-runs.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
 import { listUndeclaredInventory } from '../state/undeclared-stacks.ts';
-import { FLEET, type FleetStatus } from './fleet-status.ts';
+import type { FleetStatus } from './fleet-status.ts';
 import { NodeController, type NodeControllerParts } from './node-controller.ts';
 import type { ReconcileResult } from './queue.ts';
 import type { ControllerScope, NodeStates } from './scope.ts';

@@ -1,13 +1,13 @@
 // Lists what keeps a single pass from being a success, from the state that the pass leaves behind.
 
 import { WAITING_REASON } from '../core/request/lifecycle.ts';
+import { FLEET } from '../core/state/stack-id.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
 import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
 import { listInventory } from '../state/inventory.ts';
 import { isLocked } from '../state/leases.ts';
-import { FLEET } from './fleet-status.ts';
 import type { ControllerScope } from './scope.ts';
 
 export interface PassProblem {

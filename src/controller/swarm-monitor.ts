@@ -2,10 +2,9 @@
 import { raceAbort } from '../core/async/race.ts';
 import { isSwarmUnavailable } from '../core/engine-availability.ts';
 import { Fault } from '../core/fault.ts';
-import { formatStackId } from '../core/state/stack-id.ts';
+import { FLEET, formatStackId } from '../core/state/stack-id.ts';
 import { FAULT_REASONS } from '../core/status/fault-reason.ts';
 import { fingerprintStacks, fingerprintTasks } from '../core/swarm/fingerprint.ts';
-import { FLEET } from './fleet-status.ts';
 import type { NodeScope } from './scope.ts';
 
 /** Tasks raise no event on a manager, so they are polled. */

@@ -27,7 +27,7 @@ export type NewVolume = Extract<PayloadTarget, { kind: 'volume' }>;
 /** The fields of a payload record that are known before its blob is stored. */
 export type PayloadFacts = Pick<
   PayloadRecord,
-  'plainDigest' | 'plainBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
+  'plainDigest' | 'plainBytes' | 'contentBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
 >;
 
 export interface PayloadReading {

@@ -1,8 +1,8 @@
 // While the engine is unreachable, the controller reports every stack and the fleet as Unknown.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
-import { FLEET } from '../../src/controller/fleet-status.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { FLEET } from '../../src/core/state/stack-id.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const web = (image = 'busybox:1') => `services:\n  web:\n    image: windlass-test/${image}\n`;

@@ -1,7 +1,7 @@
 // A running controller for the nodes `local`, `attic` and `cellar`, whose engines can refuse calls or let them hang.
 import { Controller } from '../../src/controller/controller.ts';
-import { FLEET } from '../../src/controller/fleet-status.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { FLEET } from '../../src/core/state/stack-id.ts';
 import type { LogEntry } from '../../src/core/status/log-entry.ts';
 import type { Dependencies } from '../../src/operations/dependencies.ts';
 import type { ContainerEngine } from '../../src/ports/container-engine.ts';

@@ -1,7 +1,7 @@
 // The controller serves several nodes, and the outage of one affects no other.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FLEET } from '../../src/controller/fleet-status.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { FLEET } from '../../src/core/state/stack-id.ts';
 import { compose, declare, NodeFleet, READY, UNKNOWN } from './node-fleet.ts';
 
 /** A deploy takes about 3 s of simulated time, and an outage is noticed after 10 s at the earliest. */

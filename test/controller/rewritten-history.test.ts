@@ -1,8 +1,8 @@
 // How the controller reports the recovery from a rewritten history.
 import { afterEach, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
-import { FLEET } from '../../src/controller/fleet-status.ts';
 import { Fault } from '../../src/core/fault.ts';
+import { FLEET } from '../../src/core/state/stack-id.ts';
 import { acceptRevision, descendsFrom } from '../../src/operations/source/accept-revision.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 

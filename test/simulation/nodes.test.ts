@@ -1,6 +1,6 @@
 // Seeded runs with three nodes: random pushes, drift, restarts and outages of two nodes. The third must never notice.
 import { expect, it } from 'vitest';
-import { FLEET } from '../../src/controller/fleet-status.ts';
+import { FLEET } from '../../src/core/state/stack-id.ts';
 import { compose, declare, NodeFleet, READY } from '../controller/node-fleet.ts';
 import { SimulatedClock } from '../sim/simulated-clock.ts';
 import { listSeeds } from './seeds.ts';

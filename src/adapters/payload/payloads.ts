@@ -266,6 +266,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
         isSettled = true;
         resolve({
           ...plain,
+          contentBytes: summary.sizeBytes,
           entries: summary.entries,
           root: summary.root,
           way: state.transport!.kind,

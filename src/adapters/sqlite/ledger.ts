@@ -224,7 +224,9 @@ export function openLedger({ directory, fleet, busyTimeoutMs }: LedgerInput): Le
     },
 
     putStop({ oid, type, bytes }, received) {
-      database.write('disk', () => insertStop.run(fleet, received.statement.id, oid, type, bytes, JSON.stringify(received)));
+      database.write('disk', () =>
+        insertStop.run(fleet, received.statement.id, oid, type, bytes, JSON.stringify(received)),
+      );
     },
     stops: () =>
       selectStops.all(fleet).map((row) => ({

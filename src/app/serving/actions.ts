@@ -1,6 +1,6 @@
 // What an operator may do through the controller's API, and the record of it.
-import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';

@@ -1,7 +1,7 @@
 // The service that the HTTP API needs besides those of the CLI.
-import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
 import { redactJson } from '../../core/redact-json.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type EventDelivery, getLatestEventSeq, subscribeToEvents } from '../../state/event-bus.ts';
 import type { Call } from '../call.ts';

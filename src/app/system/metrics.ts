@@ -1,8 +1,7 @@
 // Collects the values of the metrics from the stored state and the running controller. It contacts no node or store.
 import type { ControllerActivity } from '../../controller/activity.ts';
-import { FLEET } from '../../controller/fleet-status.ts';
 import { isTerminal, REQUEST_STATES } from '../../core/request/lifecycle.ts';
-import { isPseudoStack } from '../../core/state/stack-id.ts';
+import { FLEET, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';

@@ -1,10 +1,10 @@
 // Runs the controller in this process.
 import { once } from 'node:events';
 import { Controller } from '../../controller/controller.ts';
-import { FLEET } from '../../controller/fleet-status.ts';
 import type { PassProblem } from '../../controller/pass-problems.ts';
 import { oneLine } from '../../core/escape-text.ts';
 import { Fault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import type { Log, LogEntry } from '../../core/status/log-entry.ts';
 import { nextRunMs, type ZonedSchedule } from '../../core/status/schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';

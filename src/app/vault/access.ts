@@ -1,7 +1,7 @@
 // Reads the vault on behalf of the operator, and records audit events.
 
-import { FLEET } from '../../controller/fleet-status.ts';
 import { Fault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import type { EventReason } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Scope, Vault } from '../../ports/vault.ts';

@@ -2,10 +2,9 @@
 import { type Content, clear, failing, listSubjects, toProblemKey } from '../../core/notify/problem.ts';
 import { findCondition, OUTAGE_REASONS } from '../../core/notify/stack-findings.ts';
 import { plural } from '../../core/plural.ts';
-import { getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
+import { FLEET, getNodeName, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { listNodeStacks, listNodesInUse } from '../../operations/nodes/nodes-in-use.ts';
-import { FLEET } from '../fleet-status.ts';
 import type { Nodes } from '../nodes.ts';
 import type { Observation } from './observation.ts';
 

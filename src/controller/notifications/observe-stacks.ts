@@ -59,6 +59,11 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
       const summary = reason === 'Deployed' ? 'deployed' : 'removed';
       notices.push({ content: { ...describe(summary), level: 'info', topic: 'deploy' }, coveredBy: keys });
     }
+    if (reason === 'RetentionTightened')
+      notices.push({
+        content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },
+        coveredBy: [],
+      });
     // No condition records this failure. Each resync repeats the event.
     if (reason === 'UninstallFailed')
       findings.set(keys[1], failing({ ...describe('removal failed'), level: 'error', topic: 'prune' }));

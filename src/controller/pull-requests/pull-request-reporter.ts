@@ -1,6 +1,7 @@
 // Keeps one comment and one commit status up to date on each pull request. It runs beside the reconcile loop and locks
 // no stack, so a slow or unreachable forge delays nothing else.
 import { asFault, Fault } from '../../core/fault.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import {
   composeReport,
@@ -17,7 +18,6 @@ import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
 import type { Forge } from '../../ports/forge.ts';
 import type { PullRequestMirror } from '../../ports/pull-request-mirror.ts';
 import type { FollowedPullRequest } from '../../state/records/pull-request.ts';
-import { FLEET } from '../fleet-status.ts';
 import type { ControllerScope } from '../scope.ts';
 import { createSectionProviders } from './sections.ts';
 

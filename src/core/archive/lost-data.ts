@@ -56,12 +56,19 @@ function findShrinkage(backup: BackupContents, next: BackupContents, later: read
   for (const payload of backup.payloads.filter(hasData)) {
     const key = toDataKey(payload);
     const findSame = ({ payloads }: BackupContents) => payloads.find((candidate) => toDataKey(candidate) === key);
-    const holdsShare = (other: PayloadRecord | undefined, share: number): boolean =>
-      other !== undefined && hasData(other) && other.plainBytes >= payload.plainBytes * share;
     const successor = findSame(next);
     // A stack may stop archiving one of its volumes on purpose.
-    const hasShrunk = successor ? !holdsShare(successor, 0.1) : !next.payloads.some(hasData);
-    if (hasShrunk && !later.some((other) => holdsShare(findSame(other), 0.5))) return `${key} was emptied`;
+    const hasShrunk = successor ? !holdsShare(successor, payload, 0.1) : !next.payloads.some(hasData);
+    if (hasShrunk && !later.some((other) => holdsShare(findSame(other), payload, 0.5))) return `${key} was emptied`;
   }
   return null;
+}
+
+/**
+ * The tar's headers and padding hide the loss of small files, and the size of the files hides that of a sparse file's
+ * content, so both must hold.
+ */
+function holdsShare(payload: PayloadRecord | undefined, original: PayloadRecord, share: number): boolean {
+  if (payload === undefined || !hasData(payload) || payload.plainBytes < original.plainBytes * share) return false;
+  return (payload.contentBytes ?? payload.plainBytes) >= (original.contentBytes ?? 0) * share;
 }

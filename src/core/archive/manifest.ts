@@ -16,11 +16,9 @@ export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
- * of payload, and 5 adds packed files.
+ * of payload, 5 adds packed files, and 6 adds `contentBytes`.
  */
-export const MANIFEST_VERSION = 5;
-/** The version of a new archive without packed files. */
-export const UNPACKED_VERSION = 4;
+export const MANIFEST_VERSION = 6;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
 export const MAX_MANIFEST_BYTES = 16 * 1024 * 1024;
 
@@ -72,6 +70,7 @@ const Payload = Type.Object(
     format: oneOf(['tar+zstd', 'raw+zstd', 'tar']),
     plainDigest: Digest,
     plainBytes: Bytes,
+    contentBytes: Type.Optional(Bytes),
     blob: Blob,
     restic: Type.Optional(Type.Object({ repository: Digest, snapshot: Digest, tree: Digest }, strict)),
     entries: Type.Object({ count: Count, digest: Digest }, strict),

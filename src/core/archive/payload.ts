@@ -28,6 +28,8 @@ export interface PayloadRecord {
   /** The SHA-256 of the uncompressed tar stream, in hex. */
   readonly plainDigest: string;
   readonly plainBytes: number;
+  /** The total size of the files, without the tar's headers and padding. Absent before manifest version 6. */
+  readonly contentBytes?: number;
   /** The SHA-256 and size of the stored bytes. */
   readonly blob: { readonly digest: string; readonly sizeBytes: number };
   /** Set if a `tar` blob is in a restic repository. A store that has its own copy does not need the repository. */

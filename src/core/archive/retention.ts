@@ -7,6 +7,13 @@ export interface RetentionPolicy {
   readonly monthly?: number;
 }
 
+/** Settings that a commit has tightened. They go on protecting the archives that existed then. */
+export interface FormerRetention {
+  readonly keep: RetentionPolicy | null;
+  readonly endedAtMs: number;
+  readonly untilMs: number;
+}
+
 export interface RetentionCandidate {
   readonly id: string;
   readonly madeAtMs: number;
@@ -26,6 +33,7 @@ export interface RetentionInput {
   readonly archives: readonly RetentionCandidate[];
   /** Null keeps every backup. */
   readonly keep: RetentionPolicy | null;
+  readonly former?: readonly FormerRetention[];
   /** Maps archive IDs to the request, drill or group archive that needs them. Pinned archives are always kept. */
   readonly pins: ReadonlyMap<string, string>;
   readonly nowMs: number;
@@ -54,6 +62,28 @@ const BUCKETS = {
 const newestFirst = (a: RetentionCandidate, b: RetentionCandidate): number =>
   b.madeAtMs - a.madeAtMs || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 
+/** Yields the ID and the reason for each rule that keeps one of the archives, which are sorted newest first. */
+function* applyPolicy(
+  keep: RetentionPolicy | null,
+  archives: readonly RetentionCandidate[],
+): Generator<readonly [string, string]> {
+  if (keep === null) {
+    for (const { id } of archives) yield [id, 'no `keep` is set'];
+    return;
+  }
+  for (const { id } of archives.slice(0, keep.last ?? 0)) yield [id, `one of the last ${keep.last}`];
+  for (const [name, toBucket] of Object.entries(BUCKETS) as [keyof typeof BUCKETS, (ms: number) => string][]) {
+    const limit = keep[name] ?? 0;
+    const filled = new Set<string>();
+    for (const { id, madeAtMs } of archives) {
+      const bucket = toBucket(madeAtMs);
+      if (filled.has(bucket) || filled.size >= limit) continue;
+      filled.add(bucket);
+      yield [id, `${name} ${filled.size} of ${limit}`];
+    }
+  }
+}
+
 /** Returns one decision per archive, newest first. */
 export function decideRetention(input: RetentionInput): readonly RetentionDecision[] {
   const { keep, pins, nowMs } = input;
@@ -66,19 +96,12 @@ export function decideRetention(input: RetentionInput): readonly RetentionDecisi
   for (const archive of archives)
     if (archive.isDamaged === true)
       addReason(archive.id, 'DAMAGED, does not count toward `keep`; delete it with `windlass backups remove`');
-  if (keep === null) for (const archive of counted) addReason(archive.id, 'no `keep` is set');
-  else {
-    for (const archive of counted.slice(0, keep.last ?? 0)) addReason(archive.id, `one of the last ${keep.last}`);
-    for (const [name, toBucket] of Object.entries(BUCKETS) as [keyof typeof BUCKETS, (ms: number) => string][]) {
-      const limit = keep[name] ?? 0;
-      const filled = new Set<string>();
-      for (const archive of counted) {
-        const bucket = toBucket(archive.madeAtMs);
-        if (filled.has(bucket) || filled.size >= limit) continue;
-        filled.add(bucket);
-        addReason(archive.id, `${name} ${filled.size} of ${limit}`);
-      }
-    }
+  for (const [id, reason] of applyPolicy(keep, counted)) addReason(id, reason);
+  for (const { keep: formerKeep, endedAtMs, untilMs } of input.former ?? []) {
+    const existing = untilMs > nowMs ? counted.filter(({ madeAtMs }) => madeAtMs < endedAtMs) : [];
+    for (const [id] of applyPolicy(formerKeep, existing))
+      if (reasons.get(id)?.length === 0)
+        addReason(id, `kept by the former settings until ${new Date(untilMs).toISOString()}`);
   }
   // Keep the newest archive even if every count is zero.
   if (counted[0]) addReason(counted[0].id, 'the newest');

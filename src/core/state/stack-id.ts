@@ -5,6 +5,9 @@ import { LOCAL_NODE } from './placement.ts';
 export const formatStackId = (project: string, node: string): string =>
   node === LOCAL_NODE ? project : `${project}@${node}`;
 
+/** The pseudo stack that holds the conditions and events of the fleet as a whole. */
+export const FLEET = '@fleet';
+
 export const isPseudoStack = (id: string): boolean => id.startsWith('@');
 
 export function getProjectName(id: string): string {

@@ -7,6 +7,7 @@ export type EventReason =
   | Reason
   | 'ActionFailed'
   | 'ActionRequested'
+  | 'ArchiveRemoved'
   | 'BackedUp'
   | 'BackupFailed'
   | 'BackupStands'
@@ -34,6 +35,7 @@ export type EventReason =
   | 'Request'
   | 'Restored'
   | 'Resumed'
+  | 'RetentionTightened'
   | 'StatusPublished'
   | 'StatusPublishFailed'
   | 'SafetyArchive'

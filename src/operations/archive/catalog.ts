@@ -2,21 +2,25 @@
 
 import { type BackupContents, findLastBeforeLoss } from '../../core/archive/lost-data.ts';
 import { type Manifest, type ParsedArchive, type ParsedGroup, readManifest } from '../../core/archive/manifest.ts';
-import { decideRetention, type RetentionCandidate, type RetentionDecision } from '../../core/archive/retention.ts';
+import {
+  decideRetention,
+  type RetentionCandidate,
+  type RetentionDecision,
+  type RetentionInput,
+} from '../../core/archive/retention.ts';
 import { asFault, Fault } from '../../core/fault.ts';
-import { isTerminal } from '../../core/request/lifecycle.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
+import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
-import { formatArchivePin } from '../../state/codecs/archive-pin.ts';
 import { indexBackupRuns } from '../../state/codecs/backup-run-message.ts';
-import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
-import { listOperationArchives } from '../../state/request-subjects.ts';
-import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findArchivesInUse, isRequestFinished } from './archives-in-use.ts';
 import { getBackupSettings } from './backup-settings.ts';
 import { withPackedFilesListed } from './packed-files.ts';
+import { recordRetention } from './record-retention.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
 import { clearVerification, markAffectedArchives, markVerified } from './verification-records.ts';
 
@@ -57,12 +61,14 @@ export class ArchiveCatalog {
 
   /** The single store that is listed, verified and pruned. It does not fall back to replicas. */
   readonly #archiveStore: ArchiveStore;
+  readonly #replica: string | undefined;
   readonly #isReplica: boolean;
 
   /** Operates on the named replica, or on the primary store by default. */
   constructor(deps: Dependencies, replica?: string) {
     this.#deps = deps;
     if (!deps.archives) throw new Fault('USAGE', 'no archive store is configured');
+    this.#replica = replica;
     this.#isReplica = replica !== undefined;
     this.#archives = deps.archives;
     this.#archiveStore =
@@ -158,12 +164,13 @@ export class ArchiveCatalog {
 
   /**
    * Evaluates each stack's `keep` policy and, if `remove` is set, deletes the expired archives. Backups of undeclared
-   * stacks are kept. An error lists the archives that were already deleted.
+   * stacks are kept, and a scheduled prune also follows settings that were tightened recently. An error lists the archives that were already deleted.
    */
   async prune(
     snapshot: FleetSnapshot,
     stack: string | undefined,
     remove: boolean,
+    { isScheduled = false } = {},
   ): Promise<readonly (RetentionDecision & { readonly stack: string })[]> {
     const entries = await this.#archiveStore.list();
     const pins = new Map<string, string>();
@@ -178,7 +185,7 @@ export class ArchiveCatalog {
       for (const [id, reason] of found) pins.set(id, reason);
     };
     pin(await this.#findRequestedArchives(snapshot.revision.commit));
-    pin(await this.#findArchivesInUse());
+    pin(findArchivesInUse(this.#deps));
     const unreadable = entries.find((entry) => entry.kind === 'damaged');
     // The unreadable manifest may be a group, perhaps from a newer version, that references any of the other archives.
     if (unreadable)
@@ -191,24 +198,25 @@ export class ArchiveCatalog {
     const decisions: (RetentionDecision & { stack: string })[] = [];
     for (const [name, archives] of byStack) {
       const declared = snapshot.fleet.stacks.get(name);
-      const keep = (declared ? getBackupSettings(declared).keep : null) ?? null;
-      const candidates = archives.map((entry) => this.#toRetentionCandidate(entry));
-      const losses = keep === null ? new Map<string, string>() : await this.#findLosses(candidates);
-      for (const decision of decideRetention({
-        archives: candidates.map((candidate) => ({ ...candidate, loss: losses.get(candidate.id) })),
-        keep,
+      const settings = declared ? getBackupSettings(declared) : {};
+      if (isScheduled) recordRetention(this.#deps, name, settings, snapshot.revision.commit);
+      const former = (isScheduled && this.#deps.state.archive.retention.get(name)?.former) || [];
+      const found = await this.#decide(archives, {
+        keep: settings.keep ?? null,
+        former,
         pins,
         nowMs: this.#deps.clock.nowMs(),
-      }))
-        decisions.push({ ...decision, stack: name });
+      });
+      decisions.push(...found.map((decision) => ({ ...decision, stack: name })));
     }
     if (!remove) return decisions;
     const removed: string[] = [];
     try {
-      for (const [index, { id, stack: owner, isKept }] of decisions.entries()) {
+      for (const [index, { id, stack: owner, isKept, why }] of decisions.entries()) {
         if (isKept) continue;
         // Check the pins again: an operation may have started to use this archive while others were being deleted.
-        const reason = (await this.#findArchivesInUse()).get(id) ?? (await this.#deleteUnlessReferenced(id));
+        const reason =
+          findArchivesInUse(this.#deps).get(id) ?? (await this.#deleteUnlessReferenced(id, owner, why.join(', ')));
         if (reason === null) removed.push(id);
         else decisions[index] = { id, stack: owner, isKept: true, why: [`pinned by ${reason}`] };
       }
@@ -229,8 +237,7 @@ export class ArchiveCatalog {
     const listed = entries.find((entry) => entry.id === id);
     if (!listed) throw new Fault('ARCHIVE_MISSING', `archive ${id} not found`, { data: { archive: id } });
     const reason =
-      (await this.#findRequestedArchives(snapshot.revision.commit)).get(id) ??
-      (await this.#findArchivesInUse()).get(id);
+      (await this.#findRequestedArchives(snapshot.revision.commit)).get(id) ?? findArchivesInUse(this.#deps).get(id);
     const group = entries.find(
       (entry) => entry.kind === 'group' && entry.members.some(({ archive }) => archive === id),
     );
@@ -242,7 +249,7 @@ export class ArchiveCatalog {
       );
     const removal = { id, what: describeArchive(listed), warnings: this.#listRemovalWarnings(listed, entries) };
     if (!remove) return removal;
-    await this.#deleteArchive(id);
+    await this.#deleteArchive(id, listed.kind === 'archive' ? listed.stack : FLEET, `${removal.what}, on command`);
     // Another unreadable manifest may block garbage collection. The removal itself has still succeeded.
     await this.#archiveStore.collect().catch((error: unknown) => {
       if (asFault(error, 'ARCHIVE_FAILED').code !== 'ARCHIVE_DAMAGED') throw withRemovedArchives([id], error);
@@ -251,9 +258,9 @@ export class ArchiveCatalog {
   }
 
   /** Returns null after deleting the archive, or a description of what still references it. */
-  async #deleteUnlessReferenced(id: string): Promise<string | null> {
+  async #deleteUnlessReferenced(id: string, stack: string, why: string): Promise<string | null> {
     try {
-      await this.#deleteArchive(id);
+      await this.#deleteArchive(id, stack, why);
       return null;
     } catch (error) {
       if (!(error instanceof Fault && error.code === 'ARCHIVE_IN_USE')) throw error;
@@ -262,8 +269,11 @@ export class ArchiveCatalog {
   }
 
   /** Deletes the archive and the state records about it. */
-  async #deleteArchive(id: string): Promise<void> {
-    await this.#archiveStore.remove(id);
+  async #deleteArchive(id: string, stack: string, why: string): Promise<void> {
+    if (await this.#archiveStore.remove(id)) {
+      const message = `removed archive ${id.slice(0, 12)}${this.#isReplica ? ` from replica ${this.#replica}` : ''}: ${why}`;
+      publishEvent(this.#deps, { stack, level: 'info', reason: 'ArchiveRemoved', message, revision: '' });
+    }
     if (this.#isReplica) return;
     const { state } = this.#deps;
     clearVerification(state, id);
@@ -334,66 +344,54 @@ export class ArchiveCatalog {
     };
   }
 
-  /** Uses only the store's manifests, because the state may have been lost together with the data. */
-  async #findLosses(candidates: readonly RetentionCandidate[]): Promise<ReadonlyMap<string, string>> {
+  /** Losses are found from the manifests alone, because the state may have been lost together with the data. */
+  async #decide(
+    archives: readonly Archive[],
+    rules: Omit<RetentionInput, 'archives'>,
+  ): Promise<readonly RetentionDecision[]> {
+    const candidates: RetentionCandidate[] = [];
     const backups: BackupContents[] = [];
-    for (const { id, purpose, isDamaged } of candidates) {
-      if (purpose !== 'backup' || isDamaged) continue;
+    const foreign: RetentionDecision[] = [];
+    for (const archive of archives) {
+      const { id } = archive;
       try {
-        const read = readManifest((await this.#archiveStore.manifest(id)).bytes);
-        if (read.kind === 'archive') backups.push({ id, ...read.manifest });
+        const { bytes, signature } = await this.#archiveStore.manifest(id);
+        this.#archives.check(bytes, signature);
+        const read = readManifest(bytes);
+        const candidate = this.#toRetentionCandidate(archive);
+        candidates.push(candidate);
+        if (read.kind === 'archive' && archive.purpose === 'backup' && !candidate.isDamaged)
+          backups.push({ id, ...read.manifest });
       } catch (error) {
-        // Another process has removed the archive since the listing.
-        if (!(error instanceof Fault && error.code === 'ARCHIVE_MISSING')) throw error;
+        const { code } = asFault(error, 'ARCHIVE_FAILED');
+        if (code === 'ARCHIVE_UNTRUSTED')
+          foreign.push({
+            id,
+            isKept: true,
+            why: ['signed by a key that this controller does not trust, does not count toward `keep`'],
+          });
+        // Another process may have removed the archive since the listing.
+        else if (code !== 'ARCHIVE_MISSING') throw error;
       }
     }
-    return findLastBeforeLoss(backups);
-  }
-
-  /** Maps each archive that a deployed stack or running operation needs to a description of that use. */
-  async #findArchivesInUse(): Promise<ReadonlyMap<string, string>> {
-    const { state } = this.#deps;
-    const needed = new Map(state.archive.pins.entries());
-    // A pin stores only one reason and is released with it, so also check every other possible use of the archive.
-    for (const { archive, stack } of state.archive.syntheticCommits.list())
-      needed.set(archive, formatArchivePin({ kind: 'restored', stack }));
-    for (const { plan } of listUnfinishedRestores(this.#deps))
-      needed.set(plan.archive, formatArchivePin({ kind: 'restored', stack: plan.target }));
-    for (const { stack, archives } of state.archive.activeDrills.list())
-      for (const archive of archives) needed.set(archive, `the drill of ${stack}`);
-    for (const { id, archive, endedAtMs } of state.request.clones.list())
-      if (endedAtMs === 0 && archive !== null && !this.#isRequestFinished(id)) needed.set(archive, `the request ${id}`);
-    for (const { group, sinceMs, archives } of state.archive.groupBackups.list())
-      if (this.#deps.clock.nowMs() - sinceMs < GROUP_BACKUP_EXPIRY_MS)
-        for (const archive of archives) needed.set(archive, `the backup of the group ${group}`);
-    // A running request needs its archives even if its file has left git. That includes stacks a recovery has yet to
-    // start.
-    for (const [id, work] of state.request.intents.entries()) {
-      // An intent can outlive its request if the claim never happened or a full disk prevented the cleanup.
-      if (this.#isRequestFinished(id)) continue;
-      for (const archive of listOperationArchives(work)) needed.set(archive, `the request ${id}`);
-    }
-    return needed;
-  }
-
-  #isRequestFinished(id: string): boolean {
-    const state = this.#deps.trust?.ledger?.snapshot(id)?.state;
-    return state !== undefined && isTerminal(state);
+    const losses = rules.keep === null ? new Map<string, string>() : findLastBeforeLoss(backups);
+    const own = candidates.map((candidate) => ({ ...candidate, loss: losses.get(candidate.id) }));
+    return [...decideRetention({ ...rules, archives: own }), ...foreign];
   }
 
   /**
-   * Finds the archives that pending requests name. Throws if the requests are unreadable, since no removal is safe
+   * Finds the archives that pending requests name, merged or not. Throws if the requests are unreadable, since no removal is safe
    * then.
    */
   async #findRequestedArchives(tip: string): Promise<ReadonlyMap<string, string>> {
     const requested = new Map<string, string>();
     if (!this.#deps.trust?.anchor) return requested;
     const { loadTrustSnapshot } = await import('../trust/trust-snapshot.ts');
-    const { requests, ledger } = await loadTrustSnapshot(this.#deps, tip);
-    for (const { id, evaluation } of requests) {
+    const { listUnmergedRequests } = await import('../trust/unmerged-requests.ts');
+    const trust = await loadTrustSnapshot(this.#deps, tip);
+    for (const { id, evaluation } of [...(await listUnmergedRequests(this.#deps, trust)), ...trust.requests]) {
       const { request } = evaluation;
-      const state = ledger.snapshot(id)?.state;
-      if (request === null || (state !== undefined && isTerminal(state))) continue;
+      if (request === null || isRequestFinished(this.#deps, id)) continue;
       for (const archive of listRequestArchives(request))
         for (const kept of [archive, ...(await this.#listGroupMembers(archive))])
           requested.set(kept, `the request ${id}`);

@@ -7,6 +7,7 @@ import { isDue, nextRunMs } from '../../core/status/schedule.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import { getBackupSettings } from '../archive/backup-settings.ts';
+import { recordRetention } from '../archive/record-retention.ts';
 import type { OperationContext } from '../context.ts';
 import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -47,6 +48,8 @@ export async function isBackupDue(ctx: OperationContext, snapshot: FleetSnapshot
   const { deps } = ctx;
   const { state, clock } = deps;
   const schedule = await resolveSchedule(ctx, snapshot, name);
+  const declared = snapshot.fleet.stacks.get(name);
+  if (declared && schedule !== null) recordRetention(deps, name, getBackupSettings(declared), snapshot.revision.commit);
   let stored = deps.state.stack.backupSchedules.get(name);
   if (schedule === null) {
     if (stored) {

@@ -16,6 +16,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { resolveBackupSettings } from '../archive/backup-settings.ts';
+import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
@@ -182,6 +183,7 @@ async function writeArchive(
   // A cold backup stops every service that mounts data, so the files are consistent and newer than any dump.
   const appBackup = isCold ? null : loadBackupSpec(stack);
   const settings = await resolveBackupSettings(ctx, stack, isCold);
+  recordRetention(deps, stack.name, settings);
   const hostFiles = await sealHostFiles(deps, subject, signal);
   const capture = await planCapture(ctx, subject, settings, move === undefined ? purpose : 'move', signal);
   const { notCaptured, unmovable } = capture;

@@ -3,7 +3,7 @@
 import { isTmpfsVolume } from '../../core/archive/archived-volumes.ts';
 import { toDataKey } from '../../core/archive/lost-data.ts';
 import type { Manifest } from '../../core/archive/manifest.ts';
-import { MANIFEST_VERSION, type ManifestVar, UNPACKED_VERSION } from '../../core/archive/manifest.ts';
+import { MANIFEST_VERSION, type ManifestVar } from '../../core/archive/manifest.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
@@ -66,7 +66,7 @@ export async function buildManifest(
   const boot = chooseBootMode({ backup: appBackup, hasRestoreHook: (stack.hooks['pre_restore'] ?? []).length > 0 });
   return {
     format: 'windlass-archive',
-    version: project.packedFiles || project.app?.packedSource ? MANIFEST_VERSION : UNPACKED_VERSION,
+    version: MANIFEST_VERSION,
     madeAtMs: clock.nowMs(),
     stack: stack.name,
     payloads: [...records],

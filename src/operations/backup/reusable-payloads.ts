@@ -59,12 +59,22 @@ export class ReusablePayloads {
 
   /** The data must have had this fingerprint before its write barrier and after its read. */
   add(fingerprint: string, record: PayloadRecord): void {
-    const { format, blob, plainDigest, plainBytes, entries, root, way, notCaptured } = record;
+    const { format, blob, plainDigest, plainBytes, contentBytes, entries, root, way, notCaptured } = record;
     this.keep({
       fingerprint,
       windlass: this.#deps.settings.version,
       readAtMs: this.#deps.clock.nowMs(),
-      stored: { format, blob, plainDigest, plainBytes, entries, root, way, notCaptured },
+      stored: {
+        format,
+        blob,
+        plainDigest,
+        plainBytes,
+        entries,
+        root,
+        way,
+        notCaptured,
+        ...(contentBytes === undefined ? {} : { contentBytes }),
+      },
     });
   }
 

@@ -20,7 +20,11 @@ const isCancellation = ({ type, fleet, ref, environment }: StatementClaims, anch
   environment === anchor.environment;
 
 /** Does nothing for other statements. */
-export function storeCancellation({ anchor, ledger, chain }: PolicySnapshot, statement: Statement, object: SignedObject): void {
+export function storeCancellation(
+  { anchor, ledger, chain }: PolicySnapshot,
+  statement: Statement,
+  object: SignedObject,
+): void {
   if (chain.effective && isCancellation(statement, anchor))
     ledger.putStop(object, { statement, rules: chain.effective.policy.rules });
 }
@@ -36,7 +40,9 @@ export async function listReceivedCancellations(snapshot: PolicySnapshot): Promi
       if (reading.kind === 'statement') storeCancellation(snapshot, reading.statement, object);
     }
   }
-  return ledger.stops().flatMap(({ received }) => (received && isCancellation(received.statement, anchor) ? received : []));
+  return ledger
+    .stops()
+    .flatMap(({ received }) => (received && isCancellation(received.statement, anchor) ? received : []));
 }
 
 /** Stores the rejections and withdrawals about files that are not on the branch. Such a file may be merged later. */

@@ -37,7 +37,9 @@ export async function listSignerComments(trust: TrustSnapshot, id: string): Prom
     if (reason === null || reason === '') continue;
     const reading = await verifyStatement(object, signers, new Date(atMs), anchor.clockSkewMs);
     const statement =
-      reading.kind === 'statement' ? reading.statement : stops.find((stop) => stop.object.oid === object.oid)?.received?.statement;
+      reading.kind === 'statement'
+        ? reading.statement
+        : stops.find((stop) => stop.object.oid === object.oid)?.received?.statement;
     if (!statement) continue;
     const { type, principal, oid, datedMs, fleet, ref, environment } = statement;
     if (fleet !== anchor.fleetId || ref !== anchor.ref || environment !== anchor.environment) continue;

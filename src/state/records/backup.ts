@@ -24,7 +24,7 @@ export interface ReusablePayload {
   readonly readAtMs: number;
   readonly stored: Pick<
     PayloadRecord,
-    'format' | 'blob' | 'plainDigest' | 'plainBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
+    'format' | 'blob' | 'plainDigest' | 'plainBytes' | 'contentBytes' | 'entries' | 'root' | 'way' | 'notCaptured'
   >;
 }
 

@@ -1,4 +1,5 @@
 // The values that are stored about archives. The ID is the archive's unless a comment gives another.
+import type { RetentionHistory } from '../../core/archive/retention-change.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingReplica, GroupBackupProgress } from '../records/backup.ts';
 import type { ActiveDrillRecord } from '../records/drill.ts';
@@ -21,6 +22,8 @@ export function defineArchiveScope(store: StateStore) {
     /** The IDs of the images that the archive's stack ran, copied from its manifest. */
     imageIds: new Repository<readonly string[]>(store, 'archive-images/'),
 
+    /** By stack. It outlives the stack, whose name may be used again. */
+    retention: new Repository<RetentionHistory>(store, 'retention/'),
     /** By commit ID. */
     syntheticCommits: new Repository<SyntheticCommit>(store, 'restored/'),
     /** The finished members of each running group backup, by a random ID. */

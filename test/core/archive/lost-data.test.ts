@@ -51,3 +51,17 @@ it('finds a recreated database whose dump is archived', () => {
   }));
   expect([...findLastBeforeLoss(backups).keys()]).toEqual(['day0']);
 });
+
+it.each([
+  ['a small database that was emptied', [10_240, 6_000], [10_240, 20], ['day0']],
+  ['many files that were truncated', [3_000_000, 900_000], [1_500_000, 0], ['day0']],
+  ['a sparse file that lost its content', [900_000, 5e9], [10_240, 5e9], ['day0']],
+  ['a small database that shrank a little', [10_240, 6_000], [10_240, 4_000], []],
+  ['the first archive that records its size', [10_240, undefined], [10_240, 20], []],
+])('judges %s by its content', (_, before, after, kept) => {
+  const backups = [before, after].map(([plainBytes, contentBytes], day) => {
+    const backup = toContents(inFirst(plainBytes), day);
+    return { ...backup, payloads: [{ ...backup.payloads[0], contentBytes }] };
+  });
+  expect([...findLastBeforeLoss(backups).keys()]).toEqual(kept);
+});

@@ -398,3 +398,69 @@ describe('a key of another controller', () => {
     expect((await local.archives.show(id)).signedBy).toBe(key);
   });
 });
+
+describe('retention', () => {
+  const DAY = 86_400_000;
+  const listEvents = (sim: SimEnvironment, reason: string) =>
+    sim.deps.store.events({ limit: 1_000 }).filter((event) => event.reason === reason);
+
+  it('neither removes nor counts the archives of a key that it does not trust', async () => {
+    const [local, remote] = [await setUp(), await setUp()];
+    const own = await local.backUp('one');
+    const foreign = [];
+    for (const rows of ['monday', 'tuesday', 'wednesday']) {
+      const id = await remote.backUp('one', rows);
+      const file = join(remote.sim.dir, `${rows}.bak`);
+      await remote.archives.exportTo(id, file, never);
+      await local.sim.deps.archives!.importFrom(file, never, [openSigningKey(remote.sim.dir).publicKey]);
+      foreign.push(id);
+    }
+    expect(await local.prune()).toEqual([]);
+    await local.archives.withTrustedKey(openSigningKey(remote.sim.dir).publicKey, async () => {});
+    expect((await local.prune()).sort()).toEqual([own, foreign[0], foreign[1]].sort());
+  });
+
+  it('reports each removal as an event', async () => {
+    const { sim, archives, snapshot, backUp, prune } = await setUp();
+    const ids = [await backUp('one', 'a'), await backUp('one', 'b')];
+    await prune();
+    await archives.removeArchive(snapshot, ids[1], true);
+    expect(listEvents(sim, 'ArchiveRemoved')).toMatchObject(
+      ids.map((id) => ({ stack: 'one', message: expect.stringContaining(id.slice(0, 12)) })),
+    );
+  });
+
+  const DAILY = 'schedule: "0 3 * * *"';
+  it.each([
+    ['a lower count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { last: 1 }`, true],
+    ['another kind of count', `${DAILY}, keep: { last: 3 }`, `${DAILY}, keep: { monthly: 12 }`, true],
+    ['a first `keep`', DAILY, `${DAILY}, keep: { last: 1 }`, true],
+    ['a first schedule', 'keep: { last: 1 }', `${DAILY}, keep: { last: 1 }`, true],
+    ['a faster schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "* * * * *", keep: { last: 3 }', true],
+    ['a rare burst', `${DAILY}, keep: { last: 3 }`, 'schedule: "1-5 0 1 1 *", keep: { last: 3 }', true],
+    ['a slower schedule', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 3 * * 0", keep: { last: 3 }', false],
+    ['another hour', `${DAILY}, keep: { last: 3 }`, 'schedule: "0 4 * * *", keep: { last: 3 }', false],
+  ])('after a commit with %s', async (_, before, after, isTighter) => {
+    const { sim, archives, backUp } = await setUp();
+    const push = async (settings: string) => {
+      const file = { 'stacks/one/stack.yaml': `apiVersion: windlass/v1\nkind: Stack\nbackup: { ${settings} }\n` };
+      const snapshot = await sim.ctx.reader.read(sim.source.push({ ...stack('one'), ...stack('two'), ...file }));
+      await sim.apply();
+      return snapshot;
+    };
+    await push(before);
+    const old = [await backUp('one', 'a'), await backUp('one', 'b'), await backUp('one', 'c')];
+    const snapshot = await push(after);
+    for (const rows of ['d', 'e', 'f']) await backUp('one', rows);
+    const listKeptOld = async (isScheduled: boolean) =>
+      (await archives.prune(snapshot, 'one', false, { isScheduled })).filter(
+        ({ id, isKept }) => isKept && old.includes(id),
+      );
+    expect(listEvents(sim, 'RetentionTightened')).toHaveLength(isTighter ? 1 : 0);
+    expect(await listKeptOld(false)).toEqual([]);
+    await sim.clock.advance(6.9 * DAY);
+    expect(await listKeptOld(true)).toHaveLength(isTighter ? 3 : 0);
+    await sim.clock.advance(0.1 * DAY);
+    expect(await listKeptOld(true)).toEqual([]);
+  });
+});

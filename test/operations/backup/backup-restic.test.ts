@@ -124,7 +124,7 @@ describe('a backup into a repository', () => {
     expect(state()).toBe('running');
     const { read } = await new ArchiveCatalog(sim.deps).show(archive);
     expect(read.manifest).toMatchObject({
-      version: 4,
+      version: 6,
       payloads: [
         { name: 'data', format: 'tar', restic: { repository: 'a'.repeat(64) } },
         { name: 'spool', format: 'tar+zstd' },

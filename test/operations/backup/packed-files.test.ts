@@ -59,10 +59,10 @@ describe('an archive of many project files', () => {
   it('is packed only above the limit, and then needs version 5', async () => {
     const world = await deploy({ 'stacks/shop/compose.yaml': COMPOSE, ...createPages('stacks/shop/site', 3) });
     const few = (await backUp(world)).manifest;
-    expect([few.version, few.files.length, few.packedFiles]).toEqual([4, 4, undefined]);
+    expect([few.version, few.files.length, few.packedFiles]).toEqual([6, 4, undefined]);
 
     const { manifest } = await backUp(await deploy(SITE, world));
-    expect(manifest).toMatchObject({ version: 5, files: [], packedFiles: { count: MAX_UNPACKED_FILES + 1 } });
+    expect(manifest).toMatchObject({ version: 6, files: [], packedFiles: { count: MAX_UNPACKED_FILES + 1 } });
     expect(() => readManifest(canonicalBytes({ ...manifest, version: 4 }))).toThrow(
       expect.objectContaining({ code: 'ARCHIVE_HOSTILE' }),
     );

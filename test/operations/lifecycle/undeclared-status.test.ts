@@ -1,7 +1,7 @@
 // The status of a removed stack is deleted if it was never deployed, and kept while it may have resources.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Controller } from '../../../src/controller/controller.ts';
-import { FLEET } from '../../../src/controller/fleet-status.ts';
+import { FLEET } from '../../../src/core/state/stack-id.ts';
 import { windlass } from '../../cli/fake-terminal.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
 

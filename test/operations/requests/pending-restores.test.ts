@@ -26,6 +26,7 @@ import { listUnfinishedRestores } from '../../../src/state/unfinished-restores.t
 import { CrashingProcess, never, RestoreWorld } from '../../sim/restore-world.ts';
 
 const trustMock = vi.hoisted(() => ({ load: (): unknown => ({}) }));
+vi.mock('../../../src/operations/trust/unmerged-requests.ts', () => ({ listUnmergedRequests: async () => [] }));
 vi.mock('../../../src/operations/trust/trust-snapshot.ts', () => ({ loadTrustSnapshot: async () => trustMock.load() }));
 
 const compose = (name: string): Record<string, string> => ({

@@ -19,6 +19,7 @@ import { acceptRevision, checkAncestry } from '../../../src/operations/source/ac
 import { checkRevisionSignatures } from '../../../src/operations/source/verify-revision.ts';
 import { checkTrustDocuments } from '../../../src/operations/trust/check-documents.ts';
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
+import { listUnmergedRequests } from '../../../src/operations/trust/unmerged-requests.ts';
 import { identifyCommitSigner, verifyDeploy } from '../../../src/operations/trust/verify-deploy.ts';
 import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
 import { type Fleet, HOUR, open, runCommand } from './signed-fleet.ts';
@@ -434,6 +435,27 @@ describe('a request', () => {
       one: 'awaitingApprovals approvals-missing',
       two: 'rejected rejected-by-approver',
     });
+  });
+
+  it('is known before its merge from its signed tag, until it is withdrawn or expires', async () => {
+    const fleet = await open();
+    const main = fleet.git('rev-parse', 'HEAD');
+    const subjects = ['one', 'two', 'forged'].map((id) => {
+      const subject = fleet.request(id, null);
+      fleet.tag(fleet.message('request', subject), id === 'forged' ? 'mallory' : 'anna');
+      fleet.git('reset', '-q', '--hard', main);
+      return subject;
+    });
+    const listIds = async (): Promise<string[]> => {
+      await fleet.poll();
+      const found = await listUnmergedRequests(fleet.ctx.deps, await loadTrustSnapshot(fleet.ctx.deps, main));
+      return found.map(({ id }) => id).sort();
+    };
+    expect(await listIds()).toEqual(['one', 'two']);
+    fleet.tag(fleet.message('withdraw', subjects[1]), 'anna');
+    expect(await listIds()).toEqual(['one']);
+    await fleet.sim.clock.advance(49 * HOUR);
+    expect(await listIds()).toEqual([]);
   });
 
   describe('with a cancellation that was fetched before the merge', () => {

@@ -18,7 +18,11 @@ const coversStack = ({ stacks }: PolicyRule, stack: string): boolean =>
   );
 
 /** Returns the first rule that matches the operation and stack. Without one, the operation must be refused. */
-export function findPolicyRule(policy: Pick<Policy, 'rules'>, operation: RuledOperation, stack: string): MatchingRule | null {
+export function findPolicyRule(
+  policy: Pick<Policy, 'rules'>,
+  operation: RuledOperation,
+  stack: string,
+): MatchingRule | null {
   const index = policy.rules.findIndex((rule) => rule.operation === operation && coversStack(rule, stack));
   const rule = policy.rules[index];
   return rule === undefined ? null : { index, rule };

@@ -220,9 +220,16 @@ class Evaluation {
   ): readonly VerifiedStatement[] {
     const { anchor, nowMs } = this.#input;
     const valid = statements.flatMap(({ reading }) => (reading.kind === 'statement' ? [reading.statement] : []));
-    const noLongerValid = received.flatMap(({ statement }) => (valid.some(({ id }) => id === statement.id) ? [] : statement));
+    const noLongerValid = received.flatMap(({ statement }) =>
+      valid.some(({ id }) => id === statement.id) ? [] : statement,
+    );
     const verified = noLongerValid.map(
-      (statement): VerifiedStatement => ({ statement, firstSeenMs: nowMs, isAfterBeginning: false, laterRemoval: undefined }),
+      (statement): VerifiedStatement => ({
+        statement,
+        firstSeenMs: nowMs,
+        isAfterBeginning: false,
+        laterRemoval: undefined,
+      }),
     );
     const verifiedNonces = new Set([...valid, ...noLongerValid].map(({ nonce }) => nonce));
     for (const { reading, firstSeenMs, isAfterBeginning, laterRemoval } of statements) {

@@ -34,7 +34,7 @@ export interface SeenStatement {
 export interface ReceivedCancellation {
   readonly statement: Statement;
   /** The rules that were in effect, which say whether the signer was an approver. */
-  readonly rules: readonly PolicyRule[];
+  readonly rules: PolicyRule[];
 }
 
 /** The IDs, contents and nonces that earlier claims consumed. */

@@ -1,0 +1,29 @@
+// Records the retention settings that git has for a stack, and announces a change that keeps fewer archives.
+
+import { canonicalText } from '../../core/archive/canonical-json.ts';
+import { changeRetention, GRACE_PERIOD_MS } from '../../core/archive/retention-change.ts';
+import type { BackupConfig } from '../../core/spec/kinds/backup.ts';
+import { formatInstant } from '../../core/spec/kinds/request.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/** Call it before each backup, so that the settings under which an archive was made are known. */
+export function recordRetention(
+  deps: Dependencies,
+  stack: string,
+  { schedule, keep }: BackupConfig,
+  revision = '',
+): void {
+  const { state, clock } = deps;
+  const history = state.archive.retention.get(stack);
+  const next = schedule === undefined || keep === undefined ? null : { schedule, keep };
+  if (history !== null && canonicalText(history.current) === canonicalText(next)) return;
+  const { isTighter, ...changed } = changeRetention(history, next, clock.nowMs());
+  // The event comes first, so that a crash repeats it instead of losing it.
+  if (isTighter && history !== null && state.stack.lastBackups.get(stack) !== null) {
+    const until = formatInstant(Math.floor((clock.nowMs() + GRACE_PERIOD_MS) / 1000) * 1000);
+    const message = `the new backup settings keep fewer archives, but the existing ones stay until ${until}; see which will go with \`windlass backups prune ${stack}\`, and revert the commit to keep them`;
+    publishEvent(deps, { stack, level: 'warning', reason: 'RetentionTightened', message, revision });
+  }
+  state.archive.retention.put(stack, changed);
+}
