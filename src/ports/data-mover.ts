@@ -37,6 +37,13 @@ export interface DataMover {
   hasSameData(first: DataLocation, second: DataLocation, signal: AbortSignal): Promise<boolean>;
   /** Copies into the cleared location `to`, with owners and attributes, then flushes and verifies the copy. */
   copyData(from: DataLocation, to: DataLocation, signal: AbortSignal, onProgress?: OnCopyProgress): Promise<void>;
+  /** Whether a backup's `exclude` glob matches anything in the volume or folder that is not empty. */
+  findMatch(location: DataLocation, glob: string, signal: AbortSignal): Promise<boolean>;
+  /**
+   * Adds the paths that such globs match to `to`, in place of its own files of those names. It makes hard links where
+   * it can, and leaves `from` as it is, so it can be repeated.
+   */
+  copyMatches(from: DataLocation, to: DataLocation, globs: readonly string[], signal: AbortSignal): Promise<void>;
 }
 
 /** The Docker volume name or the absolute path. */

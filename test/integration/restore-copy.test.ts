@@ -29,7 +29,7 @@ const describeData = (): string =>
   inside('find /data /share | sort | xargs stat -c "%N %u:%g %a"; cat /data/sub/file /share/sub/file');
 const write = (word: string, owner: string): string =>
   inside(`for root in /data /share; do
-    mkdir -p $root/sub; echo ${word} > $root/sub/file; touch $root/.${word}; ln -sfn /${word} $root/link
+    mkdir -p $root/sub $root/media; echo ${word} > $root/sub/file; touch $root/.${word}; ln -sfn /${word} $root/link
     chown -hR ${owner} $root; chmod 4750 $root/sub/file; chmod 700 $root/sub
   done`);
 
@@ -49,6 +49,7 @@ beforeAll(async () => {
   fleet = new Fleet();
   device = mkdtempSync(join(fleet.dir, 'share-'));
   fleet.push({
+    [`stacks/${STACK}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nbackup: { exclude: { "*": [media/*] } }\n',
     [`stacks/${STACK}/compose.yaml`]: `services:
   web: { image: "windlass-test/busybox:1", command: sleep 1d, network_mode: none, stop_grace_period: 0s, user: "0", volumes: ["data:/data", "share:/share"] }
 volumes:
@@ -75,6 +76,7 @@ it('copies the old data back after a failed deploy, and otherwise the archived d
   const archived = describeData();
   archive = (await backup(new OperationContext({ ...deps, payloads }), STACK, { signal: never })).archive;
   write('damaged', '80:81');
+  inside('for root in /data /share; do echo film > $root/media/film; chown 90:91 $root/media/film; done');
   const damaged = describeData();
   const listVolumes = () => docker('volume', 'ls', '-q', '--filter', `name=${STACK}_`).split('\n').sort();
 
@@ -82,8 +84,11 @@ it('copies the old data back after a failed deploy, and otherwise the archived d
   expect([describeData(), listVolumes()]).toEqual([damaged, [`${STACK}_data`, `${STACK}_share`]]);
 
   await runRestore('working');
+  expect(inside('stat -c %u:%g:%s /data/media/film /share/media/film; rm /data/media/* /share/media/*')).toBe(
+    '90:91:5\n90:91:5',
+  );
   expect(describeData()).toBe(archived);
-  expect(readdirSync(device).sort()).toEqual(['.archived', 'link', 'sub']);
+  expect(readdirSync(device).sort()).toEqual(['.archived', 'link', 'media', 'sub']);
   expect(listVolumes()).toEqual(['data', 'data_before_g1', 'share', 'share_before_g1'].map((key) => `${STACK}_${key}`));
   const retained = docker('volume', 'inspect', '-f', '{{.Mountpoint}}', `${STACK}_share_before_g1`);
   expect(readFileSync(join(retained, 'sub/file'), 'utf8')).toBe('damaged\n');

@@ -102,6 +102,8 @@ export class SimArchives {
       renameData: refuse,
       hasSameData: refuse,
       copyData: refuse,
+      findMatch: refuse,
+      copyMatches: refuse,
       createVolume: refuse,
       removeVolume: refuse,
       inspectVolume: async (name) =>

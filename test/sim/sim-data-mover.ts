@@ -1,5 +1,5 @@
 // Moves data on the simulator: the text of volumes, and real folders.
-import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, globSync, lstatSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../src/core/fault.ts';
 import type { DataLocation, DataMover, MoveMethod } from '../../src/ports/data-mover.ts';
@@ -80,6 +80,16 @@ export class SimDataMover {
         return true;
       },
       copyData: (from, to, signal) => move(from, to, signal, true),
+      // The text of a volume has no paths.
+      findMatch: async (location, glob) =>
+        location.kind !== 'volume' && globSync(glob, { cwd: location.path }).length > 0,
+      async copyMatches(from, to, globs) {
+        if (from.kind === 'volume' || to.kind === 'volume') return;
+        for (const path of globSync([...globs], { cwd: from.path })) {
+          cpSync(join(from.path, path), join(to.path, path), { recursive: true });
+          halfway();
+        }
+      },
     };
   }
 }

@@ -1,5 +1,6 @@
 // The file system that holds an engine's volumes and mounted folders.
 import type { Disk } from '../../ports/payloads.ts';
+import type { FolderPair } from './matching-paths.ts';
 
 export interface PathFacts {
   readonly kind: 'directory' | 'file' | 'link' | 'other';
@@ -35,6 +36,7 @@ export interface DataHost {
   copyFile(source: string, target: string): Promise<void>;
   /** Throws if the contents of two regular files differ. */
   compareFiles(first: string, second: string): Promise<void>;
+  openPair(source: string, target: string): Promise<FolderPair>;
 }
 
 /** Returns the mount points in the text of /proc/self/mountinfo. */

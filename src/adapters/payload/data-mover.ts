@@ -6,6 +6,7 @@ import { type DataLocation, type DataMover, describeLocation, type OnCopyProgres
 import type { DataHost } from './data-host.ts';
 import { resolveWithin } from './folder-location.ts';
 import { isDenied } from './local-data-host.ts';
+import { copyMatches, type FolderPair, hasMatchingData } from './matching-paths.ts';
 import { compareTars, fingerprintTar, type TarFingerprint, TarFingerprinter } from './tar-comparison.ts';
 import { type PayloadLocation, type PayloadTransport, READ_ALL } from './transports/transport.ts';
 import type { Volumes } from './volumes.ts';
@@ -25,6 +26,7 @@ export interface HelperCommands {
   /** Returns the reason why the commands cannot run, or null if they can. */
   findCommandObstacle(signal: AbortSignal): Promise<string | null>;
   clear(location: PayloadLocation, signal: AbortSignal): Promise<void>;
+  openPair(source: PayloadLocation, target: PayloadLocation | null, signal: AbortSignal): FolderPair;
 }
 
 const isSameTree = (first: TarFingerprint, second: TarFingerprint): boolean =>
@@ -141,7 +143,38 @@ export function openDataMover(options: DataMoverOptions): DataMover {
     if (original.kind === 'file') await host.compareFiles(source, target);
   }
 
+  /** Without root, only a helper container can read every file and keep its owner. */
+  const prefersHost = async (signal: AbortSignal): Promise<boolean> =>
+    (await host.reachesVolumes()) || (await findHelperObstacle(signal)) !== null;
+
+  async function openHelperPair(from: DataLocation, to: DataLocation | null, signal: AbortSignal): Promise<FolderPair> {
+    const commands = await requireHelper(from, signal);
+    return commands.openPair(await locate(from, signal), to && (await locate(to, signal)), signal);
+  }
+
   return {
+    async findMatch(location, glob, signal) {
+      const path = await findHostPath(location, signal);
+      const isOnHost = path !== null && (await prefersHost(signal));
+      return hasMatchingData(
+        await (isOnHost ? host.openPair(path, path) : openHelperPair(location, null, signal)),
+        glob,
+      );
+    },
+    async copyMatches(from, to, globs, signal) {
+      const [source, target] = [await findHostPath(from, signal), await findHostPath(to, signal)];
+      if (source !== null && target !== null) {
+        const pair = await host.openPair(source, target);
+        try {
+          return await copyMatches(pair, globs, 'link');
+        } catch (error) {
+          // Links fail between two disks, and without root for the files of other users.
+          if (!(error instanceof Fault) || error.code !== 'PAYLOAD_FAILED') throw error;
+        }
+        if (await prefersHost(signal)) return copyMatches(pair, globs, 'copy');
+      }
+      await copyMatches(await openHelperPair(from, to, signal), globs, 'copy');
+    },
     async findMoveMethod(location, signal, options) {
       if (location.kind === 'volume') {
         const exists = (await volumes.find(location.name, signal)) !== null;

@@ -36,11 +36,13 @@ export function openLocalDataHost(
 ): DataHost {
   const { client, programs, mayTouchVolumes } = options;
 
-  async function run(program: string, args: readonly string[]): Promise<void> {
+  async function run(program: string, args: readonly string[], cwd = '/'): Promise<string> {
     const env = cleanEnvironment({ LC_ALL: 'C' });
-    const call = { program, args, cwd: '/', env, signal, deadlineMs: COMMAND_TIMEOUT_MS };
+    const call = { program, args, cwd, env, signal, deadlineMs: COMMAND_TIMEOUT_MS };
     const { exitCode, stdout, stderr } = await programs.run(call);
-    if (exitCode !== 0) throw new Fault('PAYLOAD_FAILED', `${program} failed: ${(stderr || stdout).trim()}`);
+    if (exitCode !== 0)
+      throw new Fault('PAYLOAD_FAILED', `${program} failed: ${(stderr || stdout).trim().slice(0, 500)}`);
+    return stdout;
   }
 
   return {
@@ -96,7 +98,8 @@ export function openLocalDataHost(
       await run('cp', ['-a', '-T', '--', source, target]);
       await run('sync', ['-f', dirname(target)]);
     },
-    compareFiles: (first, second) => run('cmp', ['--', first, second]),
+    compareFiles: async (first, second) => void (await run('cmp', ['--', first, second])),
+    openPair: async (source, target) => ({ target, run: ([program, ...args]) => run(program, args, source) }),
   };
 }
 

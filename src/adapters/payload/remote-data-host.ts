@@ -199,6 +199,10 @@ export function openRemoteDataHost(client: ApiClient, session: NodeRootSession, 
       if (lines.length !== 3 || lines[0]!.slice(0, 64) !== lines[1]!.slice(0, 64))
         throw new Fault('PAYLOAD_UNVERIFIED', `verification failed: ${second} differs from ${first}`);
     },
+    async openPair(source, target) {
+      const folder = await toHelperPath(source);
+      return { target: await toHelperPath(target), run: (command) => mutate('env', `--chdir=${folder}`, ...command) };
+    },
   };
 }
 

@@ -67,7 +67,7 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   const { retained, orphaned } = deps.state.volume;
   const { replaced, target } = journal.plan;
   const isRetained = (name: string): boolean => retained.get(toVolumeKey(target, name)) !== null;
-  const { targets = [], moves = [] } = journal.record.switch ?? {};
+  const { targets = [], moves = [], unkept = [] } = journal.record.switch ?? {};
   const untilMs = nowMs + RESTORE_GRACE_MS;
   const until = new Date(untilMs).toISOString();
   for (const { from, to } of moves.filter(({ role, state }) => role === 'retain' && state !== 'skipped')) {
@@ -87,7 +87,10 @@ function retainReplacedData(journal: RestoreJournal, nowMs: number): void {
   }
   for (const { kind, name } of replaced) {
     if (switched.some((live) => isWithin(name, live))) continue;
-    if (isInOverlay(deps, { kind, name })) journal.report(`${kind} ${name}`, 'no longer mounted, and left untouched');
+    if (unkept.includes(name))
+      journal.report(`${kind} ${name}`, 'replaced; it alone has the excluded paths, so it is kept until you remove it');
+    else if (isInOverlay(deps, { kind, name }))
+      journal.report(`${kind} ${name}`, 'no longer mounted, and left untouched');
     else {
       retain(journal, kind, name, nowMs, untilMs);
       journal.report(`${kind} ${name}`, `replaced; kept until ${until}`);

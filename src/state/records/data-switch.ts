@@ -15,6 +15,8 @@ export interface SwitchTarget {
   readonly create?: NewVolume;
   /** Paths below a live folder that the restore does not replace. They are moved into the restored folder. */
   readonly keeps?: readonly string[];
+  /** The globs of the paths that backups leave out. The previous ones are added to the restored data. */
+  readonly excluded?: readonly string[];
 }
 
 export interface DataMove {
@@ -24,6 +26,8 @@ export interface DataMove {
   readonly target: number;
   /** `retain` moves data out of a live location. `place` and `keep` move data into one. */
   readonly role: 'retain' | 'place' | 'keep';
+  /** Limits a `keep` to the paths that match. It leaves `from` complete, so a rollback has nothing to undo. */
+  readonly globs?: readonly string[];
   /** Each state is stored before its work begins. From `clearing` on, the old contents of `to` may be gone. */
   readonly state: 'pending' | 'clearing' | 'renaming' | 'copying' | 'renamed' | 'copied' | 'skipped';
 }
@@ -49,6 +53,8 @@ export interface DataSwitch {
   /** The containers that are still to be brought back, in start order. */
   readonly users: readonly DataUser[];
   readonly moves: readonly DataMove[];
+  /** The replaced volumes and folders whose excluded paths the switch cannot reach. They never expire. */
+  readonly unkept?: readonly string[];
   /** The moves of the rollback, once it has begun. */
   readonly undo?: readonly DataMove[];
   /** Set once the live locations hold their previous data again. */

@@ -3,6 +3,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -77,4 +78,34 @@ it('never follows a link out of the tree', async () => {
   await mover.clearData(at('folder', 'live'), never);
   expect([await mover.findContents(at('folder', 'live'), never), read('outside/file')]).toEqual(['empty', 'outside']);
   expect(existsSync(join(root, 'outside/a'))).toBe(false);
+});
+
+it('links the paths that tar would exclude into the restored folder, also a second time', async () => {
+  const kept = ['media/.hidden', 'media/a b/film', 'anna/cache/x', 'new/cache', 'app.pid'];
+  for (const path of [...kept, 'db', 'anna/deep/cache', 'sub/other.pid']) write(`tree/live/${path}`, 'live');
+  for (const path of ['db', 'media/.hidden', 'media/archived', 'anna/notes']) write(`tree/[new]/${path}`, 'archived');
+  const [from, to] = [at('folder', 'live'), at('folder', '[new]')];
+  for (const _ of [1, 2]) await mover.copyMatches(from, to, ['./media/*', '*/cache/', '*.pid', 'absent/*'], never);
+  const files = readdirSync(to.path, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    statSync(join(to.path, path)).isFile(),
+  );
+  expect(Object.groupBy(files.sort(), (path) => read(`tree/[new]/${path}`))).toEqual({
+    live: kept.toSorted(),
+    archived: ['anna/notes', 'db', 'media/archived'],
+  });
+  expect(statSync(join(to.path, 'app.pid')).ino).toBe(statSync(join(from.path, 'app.pid')).ino);
+  expect([await mover.findMatch(from, 'media/*', never), await mover.findMatch(from, 'cache', never)]).toEqual([
+    true,
+    false,
+  ]);
+});
+
+it.each(['sub/*', 'sub'])('writes no excluded path through a link in the restored folder: %s', async (glob) => {
+  mkdirSync(join(root, 'tree/[new]'));
+  symlinkSync(join(root, 'outside'), join(root, 'tree/[new]/sub'));
+  await mover.copyMatches(at('folder', 'live'), at('folder', '[new]'), [glob], never).then(
+    () => expect(read('tree/[new]/sub/file')).toBe('live'),
+    (error) => expect(error.code).toMatch(/^PAYLOAD_(NO_WAY|FAILED)$/),
+  );
+  expect(read('outside/file')).toBe('outside');
 });

@@ -17,13 +17,14 @@ export const SHOP = `services:
 volumes:
   data: {}
 `;
+const STACK = 'apiVersion: windlass/v1\nkind: Stack\nbackup: { exclude: { ./conf: [thumbs/*] } }\n';
 export const READER = `services:
   app: { image: "windlass-test/busybox:1", restart: always, volumes: ["data:/data"] }
 volumes:
   data: { external: true, name: shop_data }
 `;
-export const OLD = ['damaged data', 'damaged conf', 'media'];
-export const NEW = ['archived data', 'archived conf', 'media'];
+export const OLD = ['damaged data', 'damaged conf', 'media', 'thumbs'];
+export const NEW = ['archived data', 'archived conf', 'media', 'thumbs'];
 
 export const worlds: RestoreWorld[] = [];
 afterEach(() => {
@@ -37,6 +38,7 @@ export const readDeclared = (world: RestoreWorld) => [
   world.data.get('shop_data') ?? '',
   readFile(folderFile(world, 'conf')),
   readFile(folderFile(world, 'conf/media')),
+  readFile(folderFile(world, 'conf/thumbs')),
 ];
 export const volumes = (world: RestoreWorld) => [...world.sim.world.engine.volumes.keys()].sort();
 export const listUsers = (world: RestoreWorld) =>
@@ -67,7 +69,7 @@ export async function deployShop(method: SimDataMover['method'] = 'rename', { co
   const world = new RestoreWorld();
   worlds.push(world);
   world.mover.method = method;
-  await apply(world, { 'stacks/shop/compose.yaml': compose });
+  await apply(world, { 'stacks/shop/compose.yaml': compose, 'stacks/shop/stack.yaml': STACK });
   if (isShared) {
     await apply(world, { 'stacks/reader/compose.yaml': READER });
     addUnmanaged(world, 'by-hand');
@@ -77,9 +79,11 @@ export async function deployShop(method: SimDataMover['method'] = 'rename', { co
     folders: { 'stacks/shop/conf': 'archived conf' },
   });
   world.data.set('shop_data', 'damaged data');
-  mkdirSync(dirname(folderFile(world, 'conf/media')), { recursive: true });
+  for (const name of ['media', 'thumbs']) {
+    mkdirSync(dirname(folderFile(world, `conf/${name}`)), { recursive: true });
+    writeFileSync(folderFile(world, `conf/${name}`), name);
+  }
   writeFileSync(folderFile(world, 'conf'), 'damaged conf');
-  writeFileSync(folderFile(world, 'conf/media'), 'media');
   return { world, archive };
 }
 

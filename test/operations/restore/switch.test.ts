@@ -44,7 +44,7 @@ async function crashHalfway(world: RestoreWorld, archive: string): Promise<void>
   };
   await expect(run(world, planned)).rejects.toThrow();
   world.restart();
-  expect(readDeclared(world)).toEqual(['archived data', 'damaged conf', 'media']);
+  expect(readDeclared(world)).toEqual(['archived data', 'damaged conf', 'media', 'thumbs']);
 }
 
 describe.each(['rename', 'copy', 'refused'] as const)('a switch on a host whose method is %s', (method) => {

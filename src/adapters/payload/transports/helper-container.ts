@@ -26,6 +26,7 @@ import {
 } from './transport.ts';
 
 const MOUNT_POINT = '/payload';
+const SOURCE_MOUNT_POINT = '/source';
 const PROBE_TIMEOUT_MS = 60_000;
 const REMOVE_TIMEOUT_MS = 30_000;
 const COMMAND_TIMEOUT_MS = 6 * 60 * 60_000;
@@ -63,6 +64,7 @@ export function openHelperContainerTransport(options: {
     capabilities: readonly string[],
     program = 'tar',
     imageName = image,
+    source?: PayloadLocation,
   ): string[] {
     return [
       'run',
@@ -77,7 +79,7 @@ export function openHelperContainerTransport(options: {
       // A log driver would store a copy of the whole tar stream.
       '--log-driver=none',
       '--user=0:0',
-      '--workdir=/',
+      `--workdir=${source ? SOURCE_MOUNT_POINT : '/'}`,
       '--read-only',
       '--security-opt=no-new-privileges',
       '--security-opt=label=disable',
@@ -85,6 +87,7 @@ export function openHelperContainerTransport(options: {
       ...capabilities.map((capability) => `--cap-add=${capability}`),
       ...Object.entries(TAR_ENVIRONMENT).map(([key, value]) => `--env=${key}=${value}`),
       ...(location === null ? [] : [`--mount=${formatMount(location, mode)}`]),
+      ...(source ? [`--mount=${formatMount(source, 'read', SOURCE_MOUNT_POINT)}`] : []),
       `--entrypoint=${program}`,
       imageName ?? '',
     ];
@@ -217,6 +220,17 @@ export function openHelperContainerTransport(options: {
       ] as const;
       throwIfFailed('clear', location, await runCommand(location, command, signal));
     },
+    openPair: (source, target, signal) => ({
+      target: MOUNT_POINT,
+      async run([program, ...operands]) {
+        const name = newName();
+        const start = buildRunArguments(name, target, 'write', WRITE_CAPABILITIES, program, image, source);
+        const { exitCode, stdout, stderr } = await runToEnd(name, [...start, ...operands], signal, COMMAND_TIMEOUT_MS);
+        const failure = stderr.trim().slice(0, 500) || `${program} exited with code ${exitCode}`;
+        throwIfFailed('read the excluded paths of', source, exitCode === 0 ? null : failure);
+        return stdout;
+      },
+    }),
     async flush(location, signal) {
       // An image with nothing but tar can stage data, but is never used for a switch.
       if (!(await canRunCommands(signal))) return;
@@ -280,11 +294,11 @@ function mapDockerError(error: unknown): unknown {
 }
 
 /** Formats the value of `--mount`, which the docker CLI parses as CSV. */
-function formatMount(location: PayloadLocation, mode: 'read' | 'write'): string {
+function formatMount(location: PayloadLocation, mode: 'read' | 'write', target = MOUNT_POINT): string {
   const quoteField = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
   const fields =
     location.kind === 'volume'
-      ? ['type=volume', `source=${location.name}`, `target=${MOUNT_POINT}`, 'volume-nocopy']
-      : ['type=bind', `source=${location.path}`, `target=${MOUNT_POINT}`];
+      ? ['type=volume', `source=${location.name}`, `target=${target}`, 'volume-nocopy']
+      : ['type=bind', `source=${location.path}`, `target=${target}`];
   return [...fields, ...(mode === 'read' ? ['readonly'] : [])].map(quoteField).join(',');
 }

@@ -11,15 +11,16 @@ export function excludeSealedFiles(
 ): { readonly captured: readonly BackupSource[]; readonly sealed: ReadonlyMap<string, SealedFile> } {
   const sealed = new Map(hostFiles.map((file) => [file.path, file]));
   const captured = sources.map((capture) => {
-    const { source, location, identity } = capture;
-    if (source.kind !== 'folder') return capture;
+    const { source, location, exclude } = capture;
+    const identity = exclude.length > 0 ? { ...capture.identity, exclude } : capture.identity;
+    if (source.kind !== 'folder') return { ...capture, identity };
     const folder = location.kind === 'host' ? archivedHostPath(location.name) : stripGenerationPrefix(identity.name);
     const inside = findSealedIn(hostFiles, folder, source.path);
     for (const [path, file] of inside) sealed.set(`${folder}/${path}`, file);
     return {
       ...capture,
-      identity: capture.exclude.length > 0 ? { ...identity, exclude: capture.exclude } : identity,
-      exclude: [...capture.exclude, ...[...inside.keys()].map(escapeTarGlob)],
+      identity,
+      exclude: [...exclude, ...[...inside.keys()].map(escapeTarGlob)],
     };
   });
   return { captured, sealed };

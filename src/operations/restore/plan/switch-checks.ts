@@ -35,6 +35,11 @@ export async function checkSwitch(
   if (why !== null) return { kind: 'wait', why };
   const lines = [
     ...planned.lines,
+    ...planned.targets.flatMap(({ live, excluded }) =>
+      excluded && plan.live !== null
+        ? `${describeLocation(live)} keeps its excluded paths: ${excluded.join(', ')}`
+        : [],
+    ),
     ...(await checkCopies(ctx, plan, manifest, planned, signal)),
     ...users
       .filter((user) => user.project !== getProjectName(plan.target) && isActiveContainer(user))

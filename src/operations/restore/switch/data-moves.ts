@@ -12,7 +12,7 @@ export const planMoves = (
   isEmpty: (target: SwitchTarget) => boolean,
 ): readonly DataMove[] =>
   targets.flatMap((entry, target): readonly DataMove[] => {
-    const { live, staged, retained, keeps = [] } = entry;
+    const { live, staged, retained, keeps = [], excluded: globs = [] } = entry;
     return [
       { target, role: 'retain', from: live, to: retained, state: isEmpty(entry) ? 'skipped' : 'pending' },
       { target, role: 'place', from: staged, to: live, state: 'pending' },
@@ -21,6 +21,9 @@ export const planMoves = (
           below(live, path).map((to): DataMove => ({ target, role: 'keep', from, to, state: 'pending' })),
         ),
       ),
+      ...(globs.length === 0 || isEmpty(entry)
+        ? []
+        : [{ target, role: 'keep', from: retained, to: live, globs, state: 'pending' } as const]),
     ];
   });
 
@@ -86,6 +89,10 @@ export async function runMove(
   if ((await mover.findContents(from, signal)) === 'missing') {
     if (state === 'pending' && role !== 'place') return save('skipped');
     throw missingFault(move);
+  }
+  if (move.globs) {
+    await mover.copyMatches(from, to, move.globs, signal);
+    return save('copied');
   }
   if (state !== 'copying' && (await canRename(mover, move, signal))) {
     save('clearing');

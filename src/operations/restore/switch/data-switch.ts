@@ -28,6 +28,7 @@ import {
   stopUsers,
   toDataUser,
 } from './data-users.ts';
+import { isExcludedPath } from './excluded-paths.ts';
 import { listDeletedFiles, resetPins } from './restored-files.ts';
 import { listSwitchTargets } from './switch-targets.ts';
 
@@ -68,7 +69,7 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
   const { ctx, plan } = journal;
   const { archives, payloads } = requireArchiveTools(ctx.deps);
   const { manifest } = await readArchive(archives, plan.archive);
-  const { targets, generation, lines } = await listSwitchTargets(ctx, plan, manifest, signal);
+  const { targets, generation, lines, unkept } = await listSwitchTargets(ctx, plan, manifest, signal);
   const exists = async (location: DataLocation): Promise<boolean> =>
     location.kind === 'volume'
       ? (await payloads.inspectVolume(location.name, signal)) !== null
@@ -89,17 +90,21 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
   const written = Object.fromEntries(
     Object.entries(ctx.deps.store.written(plan.target)).filter(([path]) => isSwitched(journal, targets, path)),
   );
-  journal.save({ switch: { targets, generation, created, written, users: [], moves: planMoves(targets, isEmpty) } });
+  const moves = planMoves(targets, isEmpty);
+  journal.save({
+    switch: { targets, generation, created, written, users: [], moves, ...(unkept.length > 0 && { unkept }) },
+  });
   for (const line of lines) journal.note(line);
 }
 
 function isSwitched({ ctx, plan }: RestoreJournal, targets: readonly SwitchTarget[], path: string): boolean {
   const hostPath = `${getTreeDir(ctx.deps.settings.stateDir, plan.target)}/${path}`;
   return targets.some(
-    ({ live, keeps = [] }) =>
+    ({ live, keeps = [], excluded = [] }) =>
       live.kind !== 'volume' &&
       isWithin(hostPath, live.path) &&
-      !keeps.some((kept) => isWithin(hostPath, `${live.path}/${kept}`)),
+      !keeps.some((kept) => isWithin(hostPath, `${live.path}/${kept}`)) &&
+      !isExcludedPath(excluded, hostPath.slice(live.path.length + 1)),
   );
 }
 

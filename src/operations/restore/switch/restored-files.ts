@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
-import { matchGlob } from '../../../core/spec/glob.ts';
 import { formatUnownedLine } from '../../../core/state/file-record.ts';
 import type { Written } from '../../../ports/files.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
@@ -10,6 +9,7 @@ import type { Dependencies } from '../../dependencies.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { findFolderPayload } from '../plan/archived-paths.ts';
+import { isExcludedPath } from './excluded-paths.ts';
 
 /**
  * Returns records for the tracked files that a service had deleted before the backup. Without one, the deploy would
@@ -29,7 +29,7 @@ export async function listDeletedFiles(
     const { exclude = [] } = findFolderPayload(manifest, folder);
     for (const file of listArchivedFiles(plan)) {
       if (!isStrictlyWithin(file.path, folder.path) || !isSwitched(file.path)) continue;
-      if (exclude.some((glob) => excludes(glob, file.path.slice(folder.path.length + 1)))) continue;
+      if (isExcludedPath(exclude, file.path.slice(folder.path.length + 1))) continue;
       // The deploy decides about a file that cannot be checked.
       if (!(await files.exists(join(tree, file.path)).catch(() => true))) records[file.path] = formatUnownedLine(file);
     }
@@ -39,10 +39,6 @@ export async function listDeletedFiles(
 
 /** The other files of the commit come from the host, belong to providers, or were generated for the restore. */
 const listArchivedFiles = ({ made }: RestorePlan) => made.files.filter(({ blob, sealed }) => blob && !sealed);
-
-/** In tar's globs, a wildcard also matches a leading dot. */
-const excludes = (glob: string, path: string): boolean =>
-  matchGlob(`${glob}/**`.replace(/(^|\/)\.(?!\/)/g, '$1_'), path.replace(/(^|\/)\./g, '$1_'));
 
 const isRestored = ({ folders }: RestorePlan, path: string): boolean =>
   folders.some((folder) => isWithin(path, folder.path));

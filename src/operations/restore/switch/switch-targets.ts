@@ -9,16 +9,19 @@ import { describeDeclaredVolume, type Generation } from '../../../core/render/va
 import type { DesiredVolume } from '../../../core/state/desired.ts';
 import { formatStackId, getNodeName, getProjectName } from '../../../core/state/stack-id.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
-import type { DataLocation } from '../../../ports/data-mover.ts';
+import { type DataLocation, getLocationName } from '../../../ports/data-mover.ts';
 import type { NewVolume } from '../../../ports/payloads.ts';
 import { mergeGenerations, toRetainedVolumeName } from '../../../state/data-generations.ts';
 import type { SwitchTarget } from '../../../state/records/data-switch.ts';
 import type { RestorePlan, StagedVolume } from '../../../state/records/restore-plan.ts';
+import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { escapeTarGlob } from '../../backup/capture/data-location.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getRetainedDir, getTreeDir } from '../../stack-paths.ts';
 import { listMountedPaths, locateLivePath } from '../plan/archived-paths.ts';
+import { listFolderExclusions, listVolumeExclusions } from './excluded-paths.ts';
 import { placeUndeclaredVolume } from './undeclared-volumes.ts';
 
 export interface SwitchPlan {
@@ -26,10 +29,12 @@ export interface SwitchPlan {
   readonly targets: readonly SwitchTarget[];
   /** The stack's data locations after the switch. */
   readonly generation: Generation | null;
-  /** Explains each volume and folder that stays where it was staged. */
+  /** Explains each volume and folder that stays where it was staged, or is left with its excluded paths. */
   readonly lines: readonly string[];
   /** Why a volume stays where it was staged, by its key. */
   readonly volumeObstacles: ReadonlyMap<string, string>;
+  /** The replaced volumes and folders that have excluded paths, but are no target. */
+  readonly unkept: readonly string[];
 }
 
 interface DeclaredVolume {
@@ -66,7 +71,7 @@ export async function listSwitchTargets(
   const { deps } = ctx;
   const staged = mergeGenerations(deps.state.stack.generations.get(plan.target), plan.generation);
   // Nothing else mounts the data of a drill, which is removed again.
-  if (plan.made.enclosed) return { targets: [], generation: staged, lines: [], volumeObstacles: new Map() };
+  if (plan.made.enclosed) return { targets: [], generation: staged, lines: [], volumeObstacles: new Map(), unkept: [] };
   const snapshot = await ctx.reader.read(plan.commit);
   const stack = snapshot.fleet.stacks.get(plan.target);
   if (!stack) throw new Error(`the commit of the restore does not declare ${plan.target}`);
@@ -79,15 +84,21 @@ export async function listSwitchTargets(
   const lines: string[] = [];
   const volumeObstacles = new Map<string, string>();
   const [volumes, folders, declared] = [{ ...staged.volumes }, { ...staged.folders }, { ...staged.declared }];
+  const exclusions = { manifest, stack, settings: await resolveBackupSettings(ctx, stack) };
+  const mounted = deps.store.applied(plan.target)?.desired.volumes ?? [];
+  /** The live volumes and folders that have excluded paths. */
+  const partial: string[] = [];
 
   for (const volume of plan.volumes) {
+    const excluded = listVolumeExclusions(exclusions, volume);
+    if (excluded.length > 0) partial.push(volume.live ?? mounted.find(({ key }) => key === volume.key)?.name ?? '');
     if (volume.live !== undefined || volume.anonymous) {
       const placed = await placeUndeclaredVolume(ctx, plan, manifest, volume, signal);
       if (placed.obstacle !== undefined) {
         lines.push(`volume ${volume.key} is restored as ${volume.name} instead of ${volume.live}: ${placed.obstacle}`);
         continue;
       }
-      if (placed.create) targets.push(toVolumeTarget(volume, placed.create));
+      if (placed.create) targets.push(toVolumeTarget(volume, placed.create, excluded));
       delete volumes[volume.key];
       continue;
     }
@@ -96,7 +107,7 @@ export async function listSwitchTargets(
     const create = defineVolume(getProjectName(plan.target), desired, definitions[volume.key] ?? {});
     const obstacle = await findVolumeObstacle(ctx, plan, manifest, desired, create, signal);
     if (obstacle === null) {
-      targets.push(toVolumeTarget(volume, create));
+      targets.push(toVolumeTarget(volume, create, excluded));
       delete volumes[volume.key];
       delete declared[volume.key];
     } else {
@@ -111,6 +122,9 @@ export async function listSwitchTargets(
   const otherMounts = listMountedPaths(deps, plan.target, model).filter(({ path }) => !isTracked(path));
   for (const folder of listOutermost(plan.folders)) {
     const { isOnHost, ...live } = await locateLivePath(deps, plan, folder);
+    const globs = listFolderExclusions(exclusions, folder);
+    const relocated = deps.state.stack.generations.get(plan.target)?.folders[folder.path];
+    if (globs.length > 0) partial.push(relocated === undefined ? live.path : `${tree}/${relocated}`);
     const obstacle = await findFolderObstacle(deps, live, signal);
     if (obstacle !== null) {
       // Only a mount inside the repository can be pointed to the staged copy.
@@ -130,26 +144,33 @@ export async function listSwitchTargets(
     // The operator's own env and secret files stay as they are.
     for (const { path, sealed } of live.within === tree ? [] : plan.made.files)
       if (sealed && isStrictlyWithin(path, folder.path)) keeps.push({ path: path.slice(folder.path.length + 1) });
+    const excluded = globs.filter((glob) => !keeps.some(({ path }) => escapeTarGlob(path) === glob));
     targets.push({
       live,
       staged: { kind: live.kind, path: `${tree}/${folder.to}`, within: tree },
       retained: retainedPath(deps, plan, folder.to, live.kind),
       keeps: [...new Set(listOutermost(keeps).map(({ path }) => path))],
+      ...(excluded.length > 0 && { excluded }),
     });
   }
+  const unkept = plan.replaced
+    .map(({ name }) => name)
+    .filter((name) => partial.includes(name) && !targets.some(({ live }) => getLocationName(live) === name));
+  for (const name of unkept) lines.push(`the excluded paths stay in ${name}, which is kept until you remove it`);
   const isDeclared = Object.keys(volumes).length + Object.keys(folders).length === 0;
   const names = Object.keys(declared).length > 0 ? { declared } : {};
-  return { targets, generation: isDeclared ? null : { volumes, folders, ...names }, lines, volumeObstacles };
+  return { targets, generation: isDeclared ? null : { volumes, folders, ...names }, lines, volumeObstacles, unkept };
 }
 
 const listOutermost = <Entry extends { readonly path: string }>(entries: readonly Entry[]): readonly Entry[] =>
   entries.filter(({ path }) => !entries.some((outer) => isStrictlyWithin(path, outer.path)));
 
-const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume): SwitchTarget => ({
+const toVolumeTarget = ({ name }: StagedVolume, create: NewVolume, excluded: readonly string[]): SwitchTarget => ({
   live: { kind: 'volume', name: create.name },
   staged: { kind: 'volume', name },
   retained: retainedVolume(name),
   create,
+  ...(excluded.length > 0 && { excluded }),
 });
 
 /** Defines the volume as Compose would create it. */

@@ -1,0 +1,54 @@
+// Finds and copies the paths that a backup's `exclude` globs match, with `find` and `cp` on the host or in a container.
+import { Fault } from '../../core/fault.ts';
+
+/** Runs commands in the source folder, which throw if they fail. `target` is the other folder as they see it. */
+export interface FolderPair {
+  readonly target: string;
+  run(command: readonly [string, ...string[]]): Promise<string>;
+}
+
+/** Normalises a glob as `buildTarCreateArguments` does. */
+const splitGlob = (glob: string): readonly string[] =>
+  glob
+    .replace(/^(?:\.?\/)+/, '')
+    .replace(/\/+$/, '')
+    .split('/');
+
+/** At exactly this depth, no wildcard can match a slash, so `find` selects what tar leaves out. It follows no link. */
+function selectMatches(names: readonly string[], root = '.'): readonly [string, ...string[]] {
+  const depth = String(names.length);
+  const pattern = [root.replace(/[\\*?[\]]/g, '\\$&'), ...names].join('/');
+  return ['find', root, '-mindepth', depth, '-maxdepth', depth, '-path', pattern];
+}
+
+/** Empty files and folders do not count. */
+export async function hasMatchingData({ run }: FolderPair, glob: string): Promise<boolean> {
+  return (await run([...selectMatches(splitGlob(glob)), '!', '-empty', '-print', '-quit'])) !== '';
+}
+
+/** Replaces the target's files of the same names, and leaves the source as it is. It can be repeated. */
+export async function copyMatches(pair: FolderPair, globs: readonly string[], how: 'link' | 'copy'): Promise<void> {
+  const { run, target } = pair;
+  const options = ['-a', '--parents', '--remove-destination', ...(how === 'link' ? ['-l'] : [])];
+  for (const names of globs.map(splitGlob)) {
+    await rejectLinkedParents(pair, names);
+    await run([...selectMatches(names), '-exec', 'cp', ...options, '-t', target, '{}', '+']);
+  }
+  await run(['sync', '-f', target]);
+}
+
+/** `cp` follows a link above the paths that it is given, and a container may have pointed one anywhere on the host. */
+async function rejectLinkedParents({ run, target }: FolderPair, names: readonly string[]): Promise<void> {
+  for (let depth = 1; depth < names.length; depth++) {
+    const list = async (root: string, type: string): Promise<readonly string[]> =>
+      (await run([...selectMatches(names.slice(0, depth), root), '-type', type, '-print0']))
+        .split('\0')
+        .flatMap((path) => path.slice(root.length + 1) || []);
+    const links = new Set(await list(target, 'l'));
+    const linked = links.size === 0 ? undefined : (await list('.', 'd')).find((folder) => links.has(folder));
+    if (linked !== undefined)
+      throw new Fault('PAYLOAD_NO_WAY', `cannot keep the excluded paths in ${linked}: the archive has a link there`, {
+        data: { path: linked, cure: 'move that folder away, or restore under another name with --target' },
+      });
+  }
+}

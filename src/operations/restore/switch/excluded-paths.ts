@@ -1,0 +1,58 @@
+// Finds the paths inside restored data that backups leave out. No archive holds them, so the live ones must stay.
+import { relative } from 'node:path';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import type { PayloadRecord } from '../../../core/archive/payload.ts';
+import { type BackupDataSource, listExcludedPaths } from '../../../core/spec/backup-selection.ts';
+import { matchGlob } from '../../../core/spec/glob.ts';
+import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
+import type { LoadedStack } from '../../../core/spec/loaded.ts';
+import type { StagedFolder, StagedVolume } from '../../../state/records/restore-plan.ts';
+import { escapeTarGlob } from '../../backup/capture/data-location.ts';
+import { getProjectPath } from '../../stack-paths.ts';
+import { findFolderPayload } from '../plan/archived-paths.ts';
+
+/** The current `settings` count as well as the archive's, because the safety archive follows them. */
+export interface Exclusions {
+  readonly manifest: Manifest;
+  readonly settings: BackupConfig;
+  readonly stack: LoadedStack;
+}
+
+/** Older versions recorded the globs of a volume only in this sentence, which is therefore part of the stored format. */
+function readArchivedGlobs({ notCaptured }: Manifest, { kind, name, exclude }: PayloadRecord): readonly string[] {
+  const suffix = ` of ${kind} ${name} is excluded`;
+  return exclude ?? notCaptured.flatMap((line) => (line.endsWith(suffix) ? line.slice(0, -suffix.length) : []));
+}
+
+/** A volume without a payload is rebuilt as a whole. */
+export function listVolumeExclusions({ manifest, settings }: Exclusions, volume: StagedVolume): readonly string[] {
+  const kind = volume.anonymous ? 'anonymous' : 'volume';
+  const payload = manifest.payloads.find((found) => found.kind === kind && found.name === volume.payload);
+  if (!payload) return [];
+  const current = listExcludedPaths(settings, { kind, name: payload.name });
+  return [...new Set([...readArchivedGlobs(manifest, payload), ...current])];
+}
+
+export function listFolderExclusions(
+  { manifest, settings, stack }: Exclusions,
+  folder: StagedFolder,
+): readonly string[] {
+  if (folder.isFile) return [];
+  const listCurrent = (inside: string): readonly string[] => {
+    const below = (path: string): string => (inside === '' ? path : `${path}/${inside}`);
+    const name = below(folder.path);
+    const source: BackupDataSource =
+      folder.kind === 'host'
+        ? { kind: 'host', name: below(folder.payload) }
+        : { kind: 'bind', name, written: relative(`/${getProjectPath(stack)}`, `/${name}`) };
+    return listExcludedPaths(settings, source).map((glob) =>
+      inside === '' ? glob : `${escapeTarGlob(inside)}/${glob}`,
+    );
+  };
+  const archived = readArchivedGlobs(manifest, findFolderPayload(manifest, folder));
+  return [...new Set([...archived, ...['', ...Object.values(folder.inner ?? {})].flatMap(listCurrent)])];
+}
+
+/** In tar's globs, a wildcard also matches a leading dot. */
+export const isExcludedPath = (globs: readonly string[], path: string): boolean =>
+  globs.some((glob) => matchGlob(`${glob}/**`.replace(/(^|\/)\.(?!\/)/g, '$1_'), path.replace(/(^|\/)\./g, '$1_')));
