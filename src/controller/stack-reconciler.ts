@@ -218,7 +218,7 @@ export class StackReconciler {
     // The resync that follows the request deploys the stack.
     if (blocked) return reporter.updateStatus(name, evaluated, { kind: 'held', reason: blocked.reason });
     // An interrupted heal may itself have stopped the containers.
-    if (decision.kind === 'heal' && grace && evaluated.attempt?.lastFault !== null) {
+    if (decision.kind === 'heal' && !facts.isRevert && grace && evaluated.attempt?.lastFault !== null) {
       await this.#partialHealer.healAround(evaluated, [], run.trigger);
       const { changes } = facts;
       return reporter.updateStatus(name, evaluated, {

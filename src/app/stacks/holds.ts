@@ -5,6 +5,7 @@ import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonMove } from '../../operations/guards/quiesce-records.ts';
+import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
 import { giveUpMove } from '../../operations/restore/clone/give-up-move.ts';
 import { isLocked } from '../../state/leases.ts';
 import type { Detailed, StackInput } from '../call.ts';
@@ -55,6 +56,7 @@ export function liftHolds(
   abandonMove(ctx, stack);
   const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
+  if (state.stack.rollbacks.get(stack)) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed']);
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);
   return lifted;

@@ -13,35 +13,71 @@ export interface DeployFacts {
   readonly startedAs: DeployOperation | 'heal' | null;
   /** The phases that the earlier attempt completed. */
   readonly completedPhases: readonly HookPhase[];
+  /** The unfinished operation that has changed containers, and whether this deploy returns to the state before it. */
+  readonly unfinished?: { readonly operation: DeployOperation; readonly isReverted: boolean } | undefined;
+  /** The post phases that unfinished operations still owe. */
+  readonly owedPhases?: readonly HookPhase[];
+  /** The phases for which the stack has actions. */
+  readonly declaredPhases?: readonly string[];
 }
 
-/** Classifies a deploy for its hooks. Drift repair and no-op deploys are `heal`, which runs no hooks. */
-export function classifyDeploy({ situation, isRollback, startedAs: begun }: DeployFacts): DeployOperation | 'heal' {
+/** Classifies a deploy for its hooks. Drift repair and no-op deploys are `heal`, which has no phases of its own. */
+export function classifyDeploy({
+  situation,
+  isRollback,
+  startedAs,
+  unfinished,
+}: DeployFacts): DeployOperation | 'heal' {
   // A retry keeps the original operation, because a partial install looks like an update and a converged one looks
   // unchanged.
-  if (begun) return begun;
+  if (startedAs) return startedAs;
   if (isRollback) return 'rollback';
+  // The diff compares with the applied state, which the containers of an unfinished operation no longer have.
+  if (unfinished?.isReverted) return INVERSE_OPERATIONS[unfinished.operation];
+  if (unfinished && unfinished.operation !== 'scale' && situation === 'scale') return 'update';
   return situation === 'drift' || situation === 'same' ? 'heal' : situation;
 }
+
+const INVERSE_OPERATIONS: Readonly<Record<DeployOperation, DeployOperation>> = {
+  install: 'update',
+  update: 'rollback',
+  scale: 'scale',
+  rollback: 'update',
+  restore: 'update',
+};
 
 export interface DuePhases {
   readonly before: readonly HookPhase[];
   readonly after: readonly HookPhase[];
 }
 
+export function listOwnPhases(operation: DeployOperation | 'heal'): DuePhases {
+  if (operation === 'heal') return { before: [], after: [] };
+  if (operation !== 'install' && operation !== 'update') return selectOperationPhases(operation);
+  return { before: [`pre_${operation}`], after: [`post_${operation}`, 'post_deployed'] };
+}
+
 export function selectDeployPhases(facts: DeployFacts): DuePhases {
   const operation = classifyDeploy(facts);
-  if (operation === 'heal') return { before: [], after: [] };
-  const due = (phases: readonly HookPhase[]) => phases.filter((phase) => !facts.completedPhases.includes(phase));
-  if (operation === 'restore') {
-    const { before, after } = selectOperationPhases('restore');
-    return { before: due(before), after: due(after) };
-  }
-  const deploys = operation === 'install' || operation === 'update';
-  return {
-    before: due([`pre_${operation}`]),
-    after: due(deploys ? [`post_${operation}`, 'post_deployed'] : [`post_${operation}`]),
-  };
+  const own = listOwnPhases(operation);
+  const after = [...new Set([...selectOwedPhases(operation, facts), ...own.after])].sort(
+    (left, right) => Number(left === 'post_deployed') - Number(right === 'post_deployed'),
+  );
+  const isDue = (phase: HookPhase): boolean => !facts.completedPhases.includes(phase);
+  return { before: own.before.filter(isDue), after: after.filter(isDue) };
+}
+
+/**
+ * `post_rollback` takes the place of the post phases of the operation that it undoes. Without it they remain owed, but
+ * one of them may be what caused a rollback, so only those run that end what a pre phase began.
+ */
+function selectOwedPhases(
+  operation: DeployOperation | 'heal',
+  { owedPhases = [], declaredPhases = [], isRollback }: DeployFacts,
+): readonly HookPhase[] {
+  if (operation !== 'rollback') return owedPhases;
+  if (declaredPhases.includes('post_rollback')) return [];
+  return owedPhases.filter((phase) => !isRollback || declaredPhases.includes(phase.replace(/^post_/, 'pre_')));
 }
 
 /** Operations other than a deploy. Clone and move run `before` on the source stack and `after` on the target. */

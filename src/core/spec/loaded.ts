@@ -105,7 +105,7 @@ export interface LoadedStack {
   readonly onFailure: OnFailure;
   /** How long a deliberately stopped or paused container is left alone. */
   readonly healStoppedAfterMs: number;
-  /** How often the controller runs a failing one-shot service per revision. */
+  /** How often the controller runs a failing one-shot service or pre phase per revision. */
   readonly oneShotAttempts: number;
   /** All services of the Compose files, whatever their profiles. Absent if the loader could not read them all. */
   readonly declaredServices?: readonly string[];

@@ -51,13 +51,22 @@ export interface Attempt {
   /** The operation that selects the hook phases. Absent in older records. */
   readonly operation?: 'install' | 'update' | 'scale' | 'rollback' | 'restore' | 'heal';
   readonly completedPhases: readonly string[];
+  /** The digest of each completed phase's hooks when it ran. A phase whose hooks have changed since is due again. */
+  readonly phaseDigests?: Readonly<Record<string, string>>;
+  /**
+   * The post phases of the operations that have run a pre hook or changed containers, this attempt's and those that it
+   * replaced. Each is stored before that happens. Absent in older records.
+   */
+  readonly owedPhases?: readonly string[];
+  /** The unfinished operation that last changed containers, in this attempt or in one that it replaced. */
+  readonly changedBy?: 'install' | 'update' | 'scale' | 'rollback';
   /** Set once the converge step has succeeded, so that only the stability wait and the post hooks remain. */
   readonly converged: boolean;
   /** Set before the first converge and kept across retries: the containers may no longer match the applied state. */
   readonly touched?: boolean;
   /** Set if this attempt replaced one of another desired state that had already changed containers. */
   readonly followsPartialDeploy?: boolean;
-  /** How often a one-shot service has failed at this revision and digest. */
+  /** How often a one-shot service or the pre phase has failed at this revision and digest. */
   readonly oneShotFailures?: number;
   /** By service. Each is stored before its update is sent to the Swarm. */
   readonly sentUpdates?: Readonly<Record<string, SentUpdate>>;

@@ -40,6 +40,9 @@ const HEALTH_RECHECK_MS = 5_000;
 /** No engine event marks the end of a backup. */
 const BACKUP_RECHECK_MS = 1_000;
 
+/** A pre hook may need the very version that is broken, so that no fix of the services gets past it. */
+const HOOK_REMEDY = 'push a commit that fixes the action, removes it or gives it `on_failure: continue`,';
+
 const CONVERGED = ['in-sync', 'deployed', 'healed', 'drift-found'] as const;
 
 export const STATUS_RULES: readonly StatusRule[] = [
@@ -148,12 +151,13 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault }) => stall(getReason(fault), fault.message, 'interval'),
   }),
   ruleFor(['failed'], {
-    description: 'a one-shot that has used its attempts stalls the stack until a new commit or a manual reconcile',
+    description:
+      'a one-shot or pre phase that has used its attempts stalls the stack until a commit or a manual reconcile',
     when: ({ gaveUpAfter }) => gaveUpAfter !== undefined,
     result: ({ fault, gaveUpAfter }) =>
       stall(
         getReason(fault),
-        `gave up after attempt ${gaveUpAfter}; push a fix or run \`windlass reconcile STACK\`: ${fault.message}`,
+        `gave up after attempt ${gaveUpAfter}; ${fault.code === 'HOOK_FAILED' ? HOOK_REMEDY : 'push a fix'} or run \`windlass reconcile STACK\`: ${fault.message}`,
         'interval',
       ),
   }),

@@ -1,11 +1,13 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
 import { asFault, Fault } from '../../core/fault.ts';
+import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
 import { listRequiredStacks } from '../../core/plan/dependencies.ts';
 import { formatChange } from '../../core/plan/format.ts';
 import { type Applied, type Attempt, countOneShotFailures, hasPartialDeploy } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import { CancelledError } from '../../engine/fan-out.ts';
 import { JournalError } from '../../engine/journal.ts';
@@ -16,7 +18,7 @@ import { isInInventory, markInstalling } from '../../state/inventory.ts';
 import type { OperationContext } from '../context.ts';
 import { RunRecorder } from '../guards/run-recorder.ts';
 import { type GateEntry, withGate } from '../guards/with-stack-run.ts';
-import { determineDeployOperation } from '../hooks/due-phases.ts';
+import { determineDeployOperation, listCompletedPhases } from '../hooks/due-phases.ts';
 import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { findHandovers } from '../reconcile/handover.ts';
@@ -145,7 +147,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.
       try {
-        if (attempt && !cancelled) store.putAttempt(withFailure(attempt, fault.code, message));
+        if (attempt && !cancelled) store.putAttempt(withFailure(attempt, fault, message));
       } finally {
         finish(stack, superseded ? 'superseded' : cancelled ? 'cancelled' : 'failed', message);
       }
@@ -199,9 +201,9 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   };
 }
 
-function withFailure(attempt: Attempt, code: Fault['code'], message: string): Attempt {
-  const counted = code === 'ONE_SHOT_FAILED' ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1 } : {};
-  return { ...attempt, ...counted, lastFault: { code, message } };
+function withFailure(attempt: Attempt, fault: Fault, message: string): Attempt {
+  const counted = hasLimitedAttempts(fault) ? { oneShotFailures: (attempt.oneShotFailures ?? 0) + 1 } : {};
+  return { ...attempt, ...counted, lastFault: { code: fault.code, message } };
 }
 
 /** Keeps the code of a failed journal write, so that a full disk is not reported as an engine error. */
@@ -267,11 +269,17 @@ function recordStart(
   const before = store.attempt(evaluated.name);
   const isRetry = before !== null && isAttemptOf(before, evaluated);
   const { images } = evaluated;
-  // A new image is a new desired state for `once: revision` too, although the digest is the same.
-  if (!isRetry && (hasImageUpdates(images) || before?.imageUpdates))
-    for (const id of state.stack.hookOnceMarkers.entries(`${evaluated.name}/`).keys())
-      state.stack.hookOnceMarkers.delete(id);
   const operation = determineDeployOperation(evaluated, before);
+  // `once: revision` holds only while the stack stays at that state. A new image is a new state with the same digest.
+  const isNewImage = hasImageUpdates(images) || before?.imageUpdates !== undefined;
+  if (!isRetry && operation !== 'heal')
+    for (const [id, marker] of state.stack.hookOnceMarkers.entries(`${evaluated.name}/`))
+      if (isNewImage || marker.digest !== digest) state.stack.hookOnceMarkers.delete(id);
+  const completedPhases = listCompletedPhases(evaluated, before);
+  const phaseDigests = Object.entries(before?.phaseDigests ?? {}).filter(([phase]) =>
+    completedPhases.some((completed) => completed === phase),
+  );
+  const changedBy = findUnfinishedChange(before);
   const oneShotFailures = countOneShotFailures(isRetry ? before : null, evaluated.snapshot.revision.commit, digest);
   if (evaluated.applied === null) markInstalling(state, buildAppliedRecord(run, evaluated, {}));
   // An older record relies on the containers to tell its images, and this deploy may replace them.
@@ -285,7 +293,10 @@ function recordStart(
     count: isRetry ? before.count + 1 : 1,
     startedAtMs: isRetry ? before.startedAtMs : clock.nowMs(),
     operation,
-    completedPhases: isRetry ? before.completedPhases : [],
+    completedPhases,
+    ...(phaseDigests.length > 0 ? { phaseDigests: Object.fromEntries(phaseDigests) } : {}),
+    owedPhases: listOwedPhases(before),
+    ...(changedBy ? { changedBy } : {}),
     converged: false,
     ...(before?.touched ? { touched: true } : {}),
     ...(hasPartialDeploy(before, digest, images.updates) ? { followsPartialDeploy: true } : {}),
@@ -297,7 +308,9 @@ function recordStart(
   const recorder = new RunRecorder(run.deps, evaluated.name);
   recorder.start({
     id: `${run.id.slice(0, 12)}-${evaluated.name}`,
-    operation: options.operation ?? (operation === 'rollback' ? 'rollback' : getDeployKind(evaluated)),
+    operation:
+      options.operation ??
+      (operation === 'heal' ? getDeployKind(evaluated) : operation === 'rollback' ? 'rollback' : 'deploy'),
     trigger: options.trigger,
     revision: evaluated.snapshot.revision.commit,
     digest,

@@ -9,8 +9,10 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
+import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
+import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
@@ -35,6 +37,7 @@ export async function recordAutomaticRollback(
   state.stack.rollbacks.put(evaluated.name, {
     ...(earlier ?? {
       digest: evaluated.resolved.desired.digest,
+      hooks: digestDeployHooks(evaluated),
       revision: evaluated.snapshot.revision.commit,
       instead: applied.revision,
       reason: redact(fault.message),
@@ -103,6 +106,16 @@ export function finishImageRollback(state: State, stack: string): void {
   else state.stack.rollbacks.put(stack, rest);
 }
 
+/**
+ * Call this when a new version from git is deployed. If git later returned to the rejected one, the record would take
+ * the stack back past this version.
+ */
+export function deleteOutdatedRollback(state: State, evaluated: EvaluatedStack): void {
+  const record = state.stack.rollbacks.get(evaluated.name);
+  if (record && !evaluated.rolledBackFrom && !isRejectedBy(record, evaluated))
+    state.stack.rollbacks.delete(evaluated.name);
+}
+
 async function hasUndeployedChange(
   ctx: OperationContext,
   stack: string,
@@ -153,7 +166,8 @@ export async function recordManualRollback(
   if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
     throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
   await loadStackAtRevision(ctx, commit, stack);
-  const { desired } = await ctx.forStack(stack).resolver.resolve(spec, snapshot);
+  const resolved = await ctx.forStack(stack).resolver.resolve(spec, snapshot);
+  const { desired } = resolved;
   await source.pin(`stack-${stack}-instead`, commit);
   const earlier = await findRollbackImages(ctx, stack, snapshot, commit);
   const current = { ...ctx.deps.store.applied(stack)?.images, ...ctx.deps.store.attempt(stack)?.imageUpdates };
@@ -163,6 +177,7 @@ export async function recordManualRollback(
   });
   state.stack.rollbacks.put(stack, {
     digest: desired.digest,
+    hooks: digestDeployHooks({ stack: spec, snapshot, resolved }),
     revision: snapshot.revision.commit,
     instead: commit,
     reason: 'manual rollback',

@@ -1,8 +1,9 @@
 // Works out which hook phases a deploy still has to run, and previews their actions.
 
 import { describeAction, type HookAction } from '../../core/hook/action.ts';
-import type { HookPhase } from '../../core/hook/phase.ts';
-import { classifyDeploy, type DuePhases, selectDeployPhases } from '../../core/hook/select-phases.ts';
+import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
+import { type HookPhase, isPrePhase } from '../../core/hook/phase.ts';
+import { classifyDeploy, type DeployFacts, type DuePhases, selectDeployPhases } from '../../core/hook/select-phases.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { renderHooks } from '../../core/render/hooks.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -11,22 +12,42 @@ import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { digestPhase } from './hooks-digest.ts';
 
 /** The stored attempt's progress counts only if it was for the same desired state. */
-function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null) {
-  const { digest } = evaluated.resolved.desired;
-  const matchingAttempt = isAttemptOf(attempt, evaluated) ? attempt : null;
+function collectDeployFacts(evaluated: EvaluatedStack, attempt: Attempt | null): DeployFacts {
+  const { images, applied, resolved } = evaluated;
+  const isRetry = isAttemptOf(attempt, evaluated);
   // A first deploy that never succeeded is still an install, even if the desired state has changed since.
-  const isFirst = evaluated.applied === null && attempt?.operation === 'install';
+  const isFirst = applied === null && attempt?.operation === 'install';
+  const isApplied = applied?.desired.digest === resolved.desired.digest && !hasImageUpdates(images);
   // Once a rollback is recorded as applied, any further difference is drift.
-  const isInPlace = attempt === null && evaluated.applied?.desired.digest === digest;
-  const { images } = evaluated;
+  const isInPlace = attempt === null && isApplied;
+  const changedBy = findUnfinishedChange(attempt);
   return {
     situation: evaluated.diff.situation,
     isRollback: evaluated.rolledBackFrom !== null && (hasImageUpdates(images) ? images.isRollback : !isInPlace),
-    startedAs: matchingAttempt?.operation ?? (isFirst ? 'install' : null),
-    completedPhases: (matchingAttempt?.completedPhases ?? []) as readonly HookPhase[],
+    startedAs: (isRetry ? attempt?.operation : null) ?? (isFirst ? 'install' : null),
+    completedPhases: listCompletedPhases(evaluated, attempt),
+    unfinished: changedBy && { operation: changedBy, isReverted: isApplied },
+    owedPhases: listOwedPhases(attempt),
+    declaredPhases: Object.keys(evaluated.stack.hooks),
   };
+}
+
+/** Whether a commit has changed the pre phase that the attempt completed, which makes the whole deploy due again. */
+export const hasChangedPrePhase = (evaluated: EvaluatedStack, { phaseDigests = {} }: Attempt): boolean =>
+  (Object.entries(phaseDigests) as [HookPhase, string][]).some(
+    ([phase, digest]) => isPrePhase(phase) && digest !== digestPhase(evaluated, phase),
+  );
+
+/** Lists the phases that an attempt at this desired state has completed, and that need not run again. */
+export function listCompletedPhases(evaluated: EvaluatedStack, attempt: Attempt | null): readonly HookPhase[] {
+  if (!attempt || !isAttemptOf(attempt, evaluated) || hasChangedPrePhase(evaluated, attempt)) return [];
+  return (attempt.completedPhases as readonly HookPhase[]).filter((phase) => {
+    const digest = attempt.phaseDigests?.[phase];
+    return digest === undefined || digest === digestPhase(evaluated, phase);
+  });
 }
 
 export const determineDeployOperation = (

@@ -3,7 +3,6 @@ import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isPrePhase } from '../../core/hook/phase.ts';
 import { type HookState, runKey } from '../../core/hook/run-state.ts';
-import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { resumeHooks, type StopDecision } from '../../hooks/run.ts';
@@ -12,10 +11,11 @@ import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { InvalidStack } from '../resolve/invalid-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { getAttemptOperation, trackUninstallPhases } from './completed-phases.ts';
+import { getAttemptOperation, trackUninstallPhases, withCompletedPhase } from './completed-phases.ts';
 import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps, createRestoreOnlyDeps } from './hook-dependencies.ts';
-import { loadStackAtRevision } from './load-revision.ts';
+import { digestPhase } from './hooks-digest.ts';
+import { type HookSubject, loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
 import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
@@ -55,10 +55,10 @@ export async function resumeInterruptedHooks(
   if (unfinished.length === 0) return [];
   /** The runs whose commit cannot be loaded, so that only their replica counts can be restored. */
   const lost = new Map<string, StopDecision>();
-  const declared = new Map<string, LoadedStack>();
+  const declared = new Map<string, HookSubject>();
   const newest = options.newest ?? (() => readAcceptedFleet(ctx));
   const decide = async (state: HookState): Promise<StopDecision | null> => {
-    const stack = declared.get(runKey(state.run));
+    const stack = declared.get(runKey(state.run))?.stack;
     if (!stack || !canBeSuperseded(state.run)) return lost.get(runKey(state.run)) ?? null;
     if (isSuspended(ctx, stack)) return { ending: 'superseded', message: SUSPENDED_MESSAGE };
     return (await isSuperseded(ctx, stack, await newest()))
@@ -74,8 +74,9 @@ export async function resumeInterruptedHooks(
         await hideDeployedSecrets(ctx.forStack(stack), stack.name);
         const runs = isPrePhase(state.run.phase) ? 'deployed' : 'this';
         const { secrets } = renderPhaseActions(stack, snapshot, state.run.phase);
-        declared.set(runKey(state.run), stack);
-        return createHookDeps(ctx, { stack, snapshot, resolved, runningRevision: runs }, secrets, options.note);
+        const subject: HookSubject = { stack, snapshot, resolved, runningRevision: runs };
+        declared.set(runKey(state.run), subject);
+        return createHookDeps(ctx, subject, secrets, options.note);
       } catch (error) {
         if (options.signal.aborted || isTransient(error)) throw error;
         const reason = `replica counts were restored, but the hook cannot continue: ${deps.redact(asFault(error, 'NOT_FOUND').message)}`;
@@ -94,7 +95,7 @@ export async function resumeInterruptedHooks(
     return { ...result, isUnreportedFailure };
   });
   for (const result of resumed) {
-    recordResumedRun(ctx, result);
+    recordResumedRun(ctx, result, declared.get(runKey(result.state.run)));
     const { stack } = result.state.run;
     if (!isInHistory(ctx, result.state)) {
       emitCountChanges(ctx, result.state);
@@ -128,7 +129,7 @@ const isTransient = (error: unknown): boolean =>
   error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
 
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
-function recordResumedRun(ctx: OperationContext, result: HookResult): void {
+function recordResumedRun(ctx: OperationContext, result: HookResult, subject: HookSubject | undefined): void {
   const { store, state } = ctx.deps;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
@@ -137,7 +138,7 @@ function recordResumedRun(ctx: OperationContext, result: HookResult): void {
     store.putAttempt(
       result.fault
         ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }
-        : { ...attempt, completedPhases: [...new Set([...attempt.completedPhases, run.phase])] },
+        : withCompletedPhase(attempt, run.phase, subject && digestPhase(subject, run.phase)),
     );
   publishEvent(ctx.deps, {
     stack: run.stack,

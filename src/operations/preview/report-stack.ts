@@ -11,6 +11,7 @@ import type { Desired } from '../../core/state/desired.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
+import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
 
 export interface ReportContext {
@@ -86,7 +87,7 @@ function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedS
       ({ phase, when, actions }) => `Hook ${phase} runs ${plural(actions.length, 'action')} ${when} the change.`,
     ),
     hold && `The stack is ${hold.kind}, so it is not deployed until it is resumed.`,
-    deps.state.stack.rollbacks.get(name)?.digest === resolved.desired.digest &&
+    isRejectedBy(deps.state.stack.rollbacks.get(name), evaluated) &&
       'This version was rolled back, so it is not deployed again.',
     resolved.secrets.length > 0 && 'Secrets were not read: this assumes that they exist and keep their values.',
   ];

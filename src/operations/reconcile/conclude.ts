@@ -1,6 +1,7 @@
 // Turns the result of a deploy or heal into the outcome to report and the work that follows.
 import type { Fault } from '../../core/fault.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
+import { hasLimitedAttempts } from '../../core/status/limited-attempts.ts';
 import type { Outcome } from '../../core/status/outcome.ts';
 import { getHoldOutcome } from './decide.ts';
 import type { Policy } from './policy.ts';
@@ -26,7 +27,7 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
     return { ...NO_FOLLOW_UP, outcome: facts.hold ? getHoldOutcome(facts.hold) : { kind: 'superseded' } };
   if (fault.code === 'CANCELLED') return { ...NO_FOLLOW_UP, outcome: null };
   const failures = facts.oneShotFailures + 1;
-  const isLastAttempt = fault.code === 'ONE_SHOT_FAILED' && failures >= facts.oneShotAttempts;
+  const isLastAttempt = hasLimitedAttempts(fault) && failures >= facts.oneShotAttempts;
   return {
     outcome: { kind: 'failed', fault, ...(isLastAttempt ? { gaveUpAfter: failures } : {}) },
     // Another process holding the lease is no reason to reject the revision.
@@ -38,7 +39,7 @@ export function conclude(facts: StackFacts, fault: Fault | null, policy: Policy)
 
 function concludeSuccess(facts: StackFacts, policy: Policy): Conclusion {
   const { changes, nowMs } = facts;
-  if (!facts.isDrift || changes === 0) return { ...NO_FOLLOW_UP, outcome: { kind: 'deployed' } };
+  if (!facts.isDrift || facts.isRevert || changes === 0) return { ...NO_FOLLOW_UP, outcome: { kind: 'deployed' } };
   const healTimes = policy.obeysHealBackoff ? recentHeals([...facts.healTimes, nowMs], nowMs) : null;
   return { ...NO_FOLLOW_UP, outcome: { kind: 'healed', healsInARow: healTimes?.length ?? 1, changes }, healTimes };
 }

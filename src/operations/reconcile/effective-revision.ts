@@ -2,18 +2,25 @@
 
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault } from '../../core/fault.ts';
+import { listOwedPhases } from '../../core/hook/owed-phases.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Attempt } from '../../core/state/applied.ts';
 import type { RollbackRecord } from '../../state/records/rollback.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { listActiveHolds, selectActiveHold } from '../guards/active-holds.ts';
+import { digestDeclaration, digestDeployHooks } from '../hooks/hooks-digest.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetReader, FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Slicer, StackEvaluator } from './evaluator.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { isMovedHold, isUnrestoredHold } from './request-holds.ts';
 import { listRequestStacks } from './request-stacks.ts';
+
+/** Whether this is the version that was rolled back, with the same hooks. */
+export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: EvaluatedStack): boolean =>
+  rollback?.digest === evaluated.resolved.desired.digest &&
+  (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
 
 export class EffectiveRevisions {
   readonly #deps: Dependencies;
@@ -79,8 +86,7 @@ export class EffectiveRevisions {
         const evaluation =
           result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.evaluated ?? result) : result;
         const rollback = evaluation.kind === 'evaluated' ? this.readRollback(evaluation.name) : null;
-        if (evaluation.kind !== 'evaluated' || !rollback || rollback.digest !== evaluation.resolved.desired.digest)
-          return result;
+        if (evaluation.kind !== 'evaluated' || !rollback || !isRejectedBy(rollback, evaluation)) return result;
         const target = await this.#reader.read(rollback.instead);
         const [rolledBack] = await this.#evaluator.evaluate([evaluation.name], target, index, undefined, undefined, {
           updates,
@@ -116,7 +122,8 @@ export class EffectiveRevisions {
     const wanted = snapshot.fleet.stacks.get(name);
     if (!rollback || !wanted) return snapshot;
     const before = (await this.#reader.read(rollback.revision)).fleet.stacks.get(name);
-    return before?.sourceDigest === wanted.sourceDigest ? this.#reader.read(rollback.instead) : snapshot;
+    const isUnchanged = before !== undefined && digestDeclaration(before) === digestDeclaration(wanted);
+    return isUnchanged ? this.#reader.read(rollback.instead) : snapshot;
   }
 
   /** Returns null if the stack was never deployed, or if its applied revision is missing or cannot be evaluated. */
@@ -146,8 +153,11 @@ export class EffectiveRevisions {
  * An attempt that failed before its first hook can be ignored. Partly completed pre hooks may have migrated data that
  * the old version must not see.
  */
-const failedBeforeHooks = ({ lastFault, touched, completedPhases }: Attempt): boolean =>
-  !touched && completedPhases.length === 0 && PRE_HOOK_ERROR_CODES.has(lastFault?.code ?? '');
+const failedBeforeHooks = (attempt: Attempt): boolean =>
+  !attempt.touched &&
+  attempt.completedPhases.length === 0 &&
+  listOwedPhases(attempt).length === 0 &&
+  PRE_HOOK_ERROR_CODES.has(attempt.lastFault?.code ?? '');
 
 const PRE_HOOK_ERROR_CODES: ReadonlySet<string> = new Set([
   'IMAGE_MISSING',

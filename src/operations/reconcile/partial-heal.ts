@@ -4,7 +4,8 @@
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { listLeavingWriters } from '../../core/diff/leaving-writers.ts';
 import { isOneShot, replacesContainer, selectSafeRepairs } from '../../core/diff/safe-repairs.ts';
-import { selectDeployPhases } from '../../core/hook/select-phases.ts';
+import { listOwedPhases } from '../../core/hook/owed-phases.ts';
+import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import type { Attempt } from '../../core/state/applied.ts';
@@ -60,8 +61,8 @@ export function planHealsAfterFailure(
   const attempt = ctx.deps.store.attempt(name);
   if (!attempt?.lastFault || attempt.operation === 'restore') return [];
   const failed = newer && isAttemptOf(attempt, newer) ? newer : null;
-  if (mayHaveRunPreHooks(attempt, failed)) return [];
   const hasOneShotFailed = attempt.lastFault.code === 'ONE_SHOT_FAILED';
+  const hasRunHooks = mayHaveRunPreHooks(attempt, failed);
   const heals: EvaluatedStack[] = [];
   if (applied?.diff.situation === 'drift' && !isAttemptOf(attempt, applied)) {
     // A missing server may be one that the deploy removed on purpose, unless the deploy stopped at its migration.
@@ -74,7 +75,9 @@ export function planHealsAfterFailure(
           describeSwarmSpec(applied, before) === describeSwarmSpec(failed, after) &&
           !failed.images.updates[after.name],
       ) ?? false;
-    heals.push(planPartialHeal(ctx, applied, excluded, (service) => mayCreateAny || isUnchanged(service)));
+    const changed = hasRunHooks ? applied.resolved.desired.services.filter((service) => !isUnchanged(service)) : [];
+    const skipped = new Set([...excluded, ...changed.map(({ name }) => name)]);
+    heals.push(planPartialHeal(ctx, applied, skipped, (service) => mayCreateAny || isUnchanged(service)));
   }
   // A database that was updated before the migration is started as it is, never downgraded. After any other failure,
   // the new containers are the likely cause, and wait for the retry.
@@ -89,16 +92,13 @@ export function planHealsAfterFailure(
 const describeSwarmSpec = ({ resolved }: EvaluatedStack, { name }: DesiredService): string =>
   JSON.stringify(resolved.desired.swarm?.services.find(({ key }) => key === name) ?? null);
 
-/** Pre hooks other than backups may have stopped a service on purpose, or changed data that it must not see. */
+/** Pre hooks other than backups may have changed data that the old version of a service must not see. */
 function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): boolean {
-  if (attempt.completedPhases.length === 0 && attempt.lastFault?.code !== 'HOOK_FAILED') return false;
+  // Phases are owed without a change to the containers only after a pre hook, be it that of a replaced attempt.
+  const hasBegun = !attempt.touched && listOwedPhases(attempt).length > 0;
+  if (!hasBegun && attempt.completedPhases.length === 0 && attempt.lastFault?.code !== 'HOOK_FAILED') return false;
   if (!failed) return true;
-  const { before } = selectDeployPhases({
-    situation: 'update',
-    isRollback: false,
-    startedAs: attempt.operation ?? null,
-    completedPhases: [],
-  });
+  const { before } = listOwnPhases(attempt.operation ?? 'update');
   return before.some((phase) =>
     renderPhaseActions(failed.stack, failed.snapshot, phase).actions.some(({ kind }) => kind !== 'backup'),
   );

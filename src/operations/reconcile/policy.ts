@@ -6,7 +6,7 @@ export interface Policy {
   /** Whether heals are counted, and repeated ones delayed. */
   readonly obeysHealBackoff: boolean;
   readonly obeysWindows: boolean;
-  /** Whether a one-shot that has used its `oneShotAttempts` is left failed. */
+  /** Whether a one-shot or pre phase that has used its `oneShotAttempts` is left failed. */
   readonly limitsOneShotAttempts: boolean;
   /** Whether an update that Swarm rolled back or paused is sent again. */
   readonly retriesHaltedUpdates: boolean;

@@ -1,15 +1,21 @@
-// Gives a failed one-shot its attempts again, when the operator asks for a reconcile.
+// Lets a stalled stack try again, when the operator asks for that.
+import type { Reason } from '../../core/status/condition.ts';
 import type { Dependencies } from '../dependencies.ts';
 
-export function resetOneShotAttempts({ store, clock }: Dependencies, stack: string): void {
-  const attempt = store.attempt(stack);
+/** Gives a failed one-shot or pre phase its attempts again. */
+export function resetOneShotAttempts(deps: Dependencies, stack: string): void {
+  const attempt = deps.store.attempt(stack);
   if (!attempt?.oneShotFailures) return;
-  store.putAttempt({ ...attempt, oneShotFailures: 0 });
-  // End the stall now, or `reconcile --wait` would report it before the new attempt has run.
+  deps.store.putAttempt({ ...attempt, oneShotFailures: 0 });
+  endStall(deps, stack, ['OneShotFailed', 'HookFailed']);
+}
+
+/** A stall is otherwise kept until the next attempt has ended, and `wait` would report it at once. */
+export function endStall({ store, clock }: Dependencies, stack: string, reasons: readonly Reason[]): void {
   const conditions = store
     .conditions(stack)
     .map((condition) =>
-      condition.type === 'Stalled' && condition.reason === 'OneShotFailed'
+      condition.type === 'Stalled' && reasons.includes(condition.reason)
         ? ({ ...condition, status: 'False', reason: 'Idle', message: '', sinceMs: clock.nowMs() } as const)
         : condition,
     );

@@ -6,9 +6,11 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { countOneShotFailures, type Hold } from '../../core/state/applied.ts';
 import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
 import type { DeployWindow } from '../../core/status/deploy-window.ts';
+import { getLimitedFault } from '../../core/status/limited-attempts.ts';
 import type { FaultFacts, UnreadyDependency } from '../../core/status/outcome.ts';
 import { getHaltFault } from '../../core/swarm/halted-updates.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { determineDeployOperation, hasChangedPrePhase } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { needsWork } from './needs-work.ts';
@@ -20,14 +22,16 @@ export interface StackFacts extends Pick<LoadedStack, 'drift' | 'onFailure' | 'o
   readonly needsWork: boolean;
   /** Whether the changes repair the applied state, as opposed to deploying a new one. */
   readonly isDrift: boolean;
+  /** Whether that drift is the work of an unfinished deploy, which git or a rollback has taken back. */
+  readonly isRevert?: boolean;
   readonly changes: number;
   /** Whether an earlier deploy or heal failed or was interrupted. */
   readonly hasAttempt: boolean;
   /** The times of earlier heals, oldest first. They are only loaded for a stack that has drifted. */
   readonly healTimes: readonly number[];
-  /** How often a one-shot has failed at this revision. */
+  /** How often a one-shot or the pre phase has failed at this revision. */
   readonly oneShotFailures: number;
-  /** The error of the last attempt, if a one-shot caused it. */
+  /** The error of the last attempt, if a one-shot or the pre phase caused it. */
   readonly oneShotFault: FaultFacts | null;
   /** The error of the last attempt, if Swarm rolled back or paused its update and the stack has not recovered. */
   readonly haltFault?: FaultFacts | null;
@@ -46,11 +50,13 @@ export function collectStackFacts(
   const isDrift = diff.situation === 'drift';
   const isRejoin = isDrift && followsOtherDeploy(deps, evaluated);
   const hasRecovered = diff.changes.length === 0 && evaluated.health.state === 'healthy';
+  const isUnfixed = attempt !== null && isAttemptOf(attempt, evaluated) && !hasChangedPrePhase(evaluated, attempt);
   return {
     nowMs: deps.clock.nowMs(),
     hold,
     needsWork: needsWork(evaluated),
     isDrift,
+    isRevert: isDrift && attempt !== null && determineDeployOperation(evaluated, attempt) !== 'heal',
     changes: diff.changes.length,
     hasAttempt: evaluated.attempt !== null,
     drift: isRejoin ? 'heal' : stack.drift,
@@ -61,9 +67,8 @@ export function collectStackFacts(
       snapshot.revision.commit,
       resolved.desired.digest,
     ),
-    oneShotFault:
-      attempt?.lastFault?.code === 'ONE_SHOT_FAILED' ? { ...attempt.lastFault, code: 'ONE_SHOT_FAILED' } : null,
-    haltFault: isAttemptOf(attempt, evaluated) && !hasRecovered ? getHaltFault(attempt) : null,
+    oneShotFault: getLimitedFault(attempt),
+    haltFault: isUnfixed && !hasRecovered ? getHaltFault(attempt) : null,
     healTimes: isDrift && !isRejoin ? readHealTimes(deps, evaluated.name) : [],
     unreadyDependency,
     windows: stack.windows.length > 0 ? stack.windows : deps.settings.windows,

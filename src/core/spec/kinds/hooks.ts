@@ -58,7 +58,11 @@ const commonFields = {
   retries: Type.Optional(
     Type.Integer({ minimum: 0, maximum: 100, description: 'the number of retries after a failure', default: 0 }),
   ),
-  once: Type.Optional(oneOf(['revision'], { description: '`revision`: run only once for each desired state' })),
+  once: Type.Optional(
+    oneOf(['revision'], {
+      description: '`revision`: run only once for a desired state, until another one is deployed',
+    }),
+  ),
 };
 
 export const RuntimeRef = Type.String({

@@ -54,7 +54,8 @@ export const stackSettingFields = {
     Type.Integer({
       minimum: 1,
       maximum: 1_000,
-      description: 'the number of times that a failing one-shot service runs per revision before the stack stalls',
+      description:
+        'the number of times that a failing one-shot service or pre hook runs per revision before the stack stalls',
       default: 3,
     }),
   ),

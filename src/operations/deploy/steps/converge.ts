@@ -3,6 +3,7 @@ import type { Change } from '../../../core/diff/change.ts';
 import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
 import { Fault } from '../../../core/fault.ts';
+import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
@@ -92,7 +93,7 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (round === 1) {
             const attempt = store.attempt(payload.stack);
-            if (attempt) store.putAttempt({ ...attempt, touched: true });
+            if (attempt) store.putAttempt(withChangedContainers(attempt));
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
           await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);

@@ -13,7 +13,7 @@ import { clearLeftData } from '../../reconcile/node-change.ts';
 import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
-import { finishImageRollback } from '../rollback.ts';
+import { deleteOutdatedRollback, finishImageRollback } from '../rollback.ts';
 import { settledKey } from './settle.ts';
 
 export function buildAppliedRecord(
@@ -77,6 +77,8 @@ export function record(run: DeployRun): Step<DeployTarget> {
       await runtime.finishDeploy(evaluated, ctx);
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
+      const operation = store.attempt(payload.stack)?.operation;
+      if (operation === 'update' || operation === 'scale') deleteOutdatedRollback(state, evaluated);
       store.deleteAttempt(payload.stack);
       state.stack.installing.delete(payload.stack);
       if (evaluated.images.isRollback) finishImageRollback(state, payload.stack);

@@ -1,9 +1,11 @@
 // The deploy steps that run pre and post hooks and finish interrupted hook runs.
 
 import { describeAction } from '../../../core/hook/action.ts';
+import { withOwedPhases } from '../../../core/hook/owed-phases.ts';
 import type { Step } from '../../../engine/step.ts';
-import { getAttemptOperation } from '../../hooks/completed-phases.ts';
+import { getAttemptOperation, withCompletedPhase } from '../../hooks/completed-phases.ts';
 import { findDuePhases, renderPhaseActions } from '../../hooks/due-phases.ts';
+import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
@@ -44,6 +46,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
         ctx.signal.throwIfAborted();
         const attempt = store.attempt(name);
         if (!attempt) throw new Error(`no deploy attempt is stored for stack ${name}`);
+        if (when === 'before') store.putAttempt(withOwedPhases(attempt));
         const result = await runPhase(
           run.ctx,
           { ...evaluated, runningRevision: when === 'before' ? 'deployed' : 'this' },
@@ -64,7 +67,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           clearHookRun(run.ctx, result);
           throw result.fault;
         }
-        store.putAttempt({ ...attempt, completedPhases: [...attempt.completedPhases, phase] });
+        store.putAttempt(withCompletedPhase(store.attempt(name) ?? attempt, phase, digestPhase(evaluated, phase)));
         if (result) clearHookRun(run.ctx, result);
       }
       // The hooks may have kept a manual change to a replica count, so observe again before converging.

@@ -110,6 +110,7 @@ describe('one apply', () => {
       });
       expect((await sim.apply())?.failures.get('shop')?.code).toBe('HOOK_FAILED');
       push('good');
+      sim.source.push({ 'stacks/shop/stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\n' });
       await applied();
       expect(lastCalls).toEqual([`${call} shop-web-1`]);
     });

@@ -1,0 +1,16 @@
+// The failures that are retried only `oneShotAttempts` times, because each retry runs a job on the stack's data.
+import type { Fault } from '../fault.ts';
+import { type HookPhase, isPrePhase } from '../hook/phase.ts';
+import type { Attempt } from '../state/applied.ts';
+import type { FaultFacts } from './outcome.ts';
+
+/** A post phase has no limit, because it may be all that ends a maintenance mode. */
+export const hasLimitedAttempts = ({ code, data }: Fault): boolean =>
+  code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && isPrePhase(String(data['phase']) as HookPhase));
+
+/** Returns the attempt's last error if it is of a kind that `oneShotFailures` counts. */
+export function getLimitedFault(attempt: Attempt | null): FaultFacts | null {
+  if (!attempt?.lastFault) return null;
+  const { code, message } = attempt.lastFault;
+  return code === 'ONE_SHOT_FAILED' || (code === 'HOOK_FAILED' && !attempt.converged) ? { code, message } : null;
+}
