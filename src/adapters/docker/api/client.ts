@@ -8,8 +8,8 @@ import { raceAbort } from '../../../core/async/race.ts';
 import { readAtMost } from '../../../core/async/read-at-most.ts';
 import { asFault, Fault, getErrorMessage } from '../../../core/fault.ts';
 import { parseJsonMap } from '../../../core/json.ts';
+import { isOlderVersion } from '../../../core/older-version.ts';
 import { classifyEngineError } from '../engine-errors.ts';
-import { isOlderVersion } from '../older-version.ts';
 import {
   createUnreachableFault,
   describeEngine,

@@ -1,6 +1,6 @@
 // Tests the comparison of engine API and Compose versions.
 import { expect, it } from 'vitest';
-import { isOlderVersion } from '../../../src/adapters/docker/older-version.ts';
+import { isOlderVersion } from '../../src/core/older-version.ts';
 
 it.each([
   ['1.9', '1.41', true],
