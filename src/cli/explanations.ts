@@ -18,6 +18,8 @@ export const DIAGNOSTIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   COMPOSE_EMPTY: 'Compose selects no service: there is none, or all of them need a profile',
   COMPOSE_FILE_UNUSED: 'a folder has several Compose files under default names, and Compose reads only one',
   COMPOSE_INVALID: "Docker Compose rejected the file; the message is Compose's own",
+  COMPOSE_KEY_UNSUPPORTED: 'a Compose file uses a feature that Windlass cannot deploy, such as a `provider` service',
+  PULL_POLICY_IGNORED: 'a timed `pull_policy` acts as `missing`; use `imageUpdates` to follow a tag',
   COMPOSE_TOO_MANY_FILES: 'a project includes or extends more files than the limit allows',
   DEPENDENCY_CYCLE: 'stacks depend on each other in a cycle, so none of them can be deployed first',
   DOCUMENT_EMPTY: 'a file that must contain a document is empty',

@@ -1,6 +1,7 @@
 // The stages of a resolve that concern Swarm: checking Compose's output, and translating it.
 import type { ComposeJson, ProjectContext } from '../../core/render/project-context.ts';
 import { findSecretValues } from '../../core/render/secrets/secret-values.ts';
+import { findUnsupportedKeys } from '../../core/render/unsupported-keys.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import type { SwarmModel } from '../../core/swarm/desired.ts';
@@ -20,7 +21,7 @@ export function checkRuntimeKeys(resolution: Resolution, text: string): void {
   const findings =
     stack.runtime === 'swarm'
       ? checkSwarmProject(project, getProjectName(stack.name), (path) => sources.getWritten(path))
-      : findSwarmOnlyKeys(project);
+      : [...findSwarmOnlyKeys(project), ...findUnsupportedKeys(project)];
   for (const { severity, path, ...finding } of findings) {
     const located = { ...finding, place: sources.locate(path, project) ?? stack.place };
     if (severity === 'error') resolution.block(located);

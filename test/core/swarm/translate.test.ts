@@ -187,6 +187,20 @@ describe('resolving a stack', () => {
     expect(resolved?.desired.services[0]?.image).toBe('web');
   });
 
+  it.each([
+    ['provider: { type: cloud }', ['COMPOSE_KEY_UNSUPPORTED compose.yaml:4:5']],
+    ['pull_policy: daily', ['PULL_POLICY_IGNORED compose.yaml:4:5']],
+    ['pull_policy: weekly', ['PULL_POLICY_IGNORED compose.yaml:4:5']],
+    ['pull_policy: every_12h', ['PULL_POLICY_IGNORED compose.yaml:4:5']],
+    ['pull_policy: always', []],
+  ])('checks `%s` in a Compose project', async (line, expected) => {
+    const diagnostics = await listDiagnostics({
+      'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\n',
+      'compose.yaml': `services:\n  web:\n    image: web\n    ${line}\n`,
+    });
+    expect(diagnostics).toEqual(expected);
+  });
+
   it('warns about a Swarm file that runs as a Compose project', async () => {
     const diagnostics = await listDiagnostics({
       'stack.yaml': 'apiVersion: windlass/v1\nkind: Stack\n',
