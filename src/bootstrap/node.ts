@@ -29,14 +29,10 @@ export function openNode(
   clock: Clock,
   managers: Pick<DockerSwarmOptions, 'otherManagers' | 'cluster'> = {},
 ): OpenNode {
-  const engine = openDockerEngine({
-    host,
-    run,
-    clock,
-    redact: (text) => redactor.redact(text),
-    isOnThisHost: () => nodeFiles.ports.sharesFileSystem(),
-  });
-  const swarm = openDockerSwarm({ ...managers, host, run, redact: (text) => redactor.redact(text) });
+  const redact = (text: string): string => redactor.redact(text);
+  const isOnThisHost = (): Promise<boolean> => nodeFiles.ports.sharesFileSystem();
+  const engine = openDockerEngine({ host, run, clock, redact, isOnThisHost });
+  const swarm = openDockerSwarm({ ...managers, host, run, redact, isOnThisHost });
   const nodeFiles = openNodeFiles(name, host, options, directories);
   const jobs = openJobRunner({ host, clock });
   const helperImage = options.engines?.[name]?.helperImage ?? options.archives?.helperImage ?? null;

@@ -26,6 +26,10 @@ export async function runDueImageChecks(scope: NodeScope): Promise<void> {
 function reportCheck({ deps, reporter }: ControllerScope, stack: string, result: ImageCheckResult): void {
   for (const { from, to } of result.found)
     reporter.emit(stack, 'info', 'ImageFound', `${to.reference} moved: ${formatImage(from)} → ${formatImage(to)}`);
+  for (const pin of result.newUnfollowed) {
+    const message = `\`imageUpdates\` skips ${pin.reference}, because its registry lacks the deployed image ${formatImage(pin)}; to follow the registry, pull the tag and run \`windlass apply ${stack}\``;
+    reporter.emit(stack, 'warning', 'ImageNotFollowed', message);
+  }
   if (result.newFailures.size > 0) {
     const messages = [...result.newFailures.values()].map(({ message }) => message);
     reporter.emit(stack, 'error', 'ImageCheckFailed', deps.redact(messages.join('; ')));

@@ -28,6 +28,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'give each engine one name in `nodes`; for cloned machines with equal engine IDs, run `windlass nodes accept NODE`',
   },
+  ENGINE_UNSUPPORTED: {
+    retry: 'manual',
+    help: "point the node's address, or DOCKER_HOST, to a Docker Engine; Windlass changes nothing on this one",
+  },
   ENGINE_REFUSED: { retry: 'retry', help: "see the Docker engine's error above; the stack is retried automatically" },
   ENGINE_TOO_OLD: { retry: 'manual', help: 'upgrade the Docker engine, or remove the unsupported option' },
   ENGINE_TIMEOUT: { retry: 'retry', help: 'the Docker engine timed out; check its load and logs' },
@@ -332,6 +336,10 @@ export const FAULTS = {
   SWARM_NODE_UNKNOWN: {
     retry: 'manual',
     help: "add that host's engine to `nodes` in the controller's windlass.yaml, under any name, and restart the controller",
+  },
+  WRITER_UNREACHABLE: {
+    retry: 'retry',
+    help: 'bring that node back, or make sure that it is off and remove it with `docker node rm NODE`',
   },
   VOLUME_AMBIGUOUS: {
     retry: 'manual',

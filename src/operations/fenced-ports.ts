@@ -23,7 +23,9 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
       // On a full disk no process can acquire the lease, so nothing else would restart the services of a backup.
       untilTakeover: ['start', 'unpause'],
     }),
-    swarm: fencePort(swarm, { unfenced: ['observe', 'listTasks', 'watch', 'readNodeId', 'resolveImage', 'taskLogs'] }),
+    swarm: fencePort(swarm, {
+      unfenced: ['observe', 'listTasks', 'watch', 'readNodeId', 'readRegistryDigest', 'resolveImage', 'taskLogs'],
+    }),
     jobs: fencePort(jobs, { unfenced: ['watch', 'find', 'expired', 'close'] }),
     files: fencePort(files, { unfenced: ['conflicts', 'changed', 'scratch', 'edited', 'listUntracked', 'exists'] }),
     plaintextFiles: fencePort(plaintextFiles, { unfenced: ['fingerprint'] }),

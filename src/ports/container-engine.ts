@@ -112,7 +112,10 @@ export interface ContainerEngine {
    * receives the failure of a credential helper.
    */
   pull(image: string, signal: AbortSignal, platform?: string, note?: (line: string) => void): Promise<void>;
-  /** Returns the digest that a tag has in its registry, without pulling. Throws IMAGE_PULL_FAILED. */
+  /**
+   * Returns the digest that an image has in its registry, without pulling. Throws IMAGE_PULL_FAILED, with
+   * `data.isUnknown` if the registry has no such image.
+   */
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
   /** Streams an image without its tags, as `docker save` does. */

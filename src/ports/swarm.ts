@@ -1,6 +1,7 @@
 // The Swarm that a node manages. Failures are Faults, and a removal succeeds if the object is already gone.
 import type { SwarmFileKind } from '../core/swarm/desired.ts';
 import type { NamedSpec, ObservedSwarm, ServiceSpec, SwarmService, SwarmTask } from '../core/swarm/objects.ts';
+import type { RegistryImage } from '../core/swarm/platforms.ts';
 import type { LogLine, LogOptions } from './container-engine.ts';
 
 /** Asked before each use of a manager. */
@@ -23,8 +24,10 @@ export interface Swarm {
   watch(onChange: () => void, signal: AbortSignal): Promise<void>;
   /** Returns the ID that the node's own engine has in its Swarm, also on a worker, or null if it is in none. */
   readNodeId(signal?: AbortSignal): Promise<string | null>;
-  /** Returns the digest that a tag has in its registry, or null if the registry cannot tell. */
-  resolveImage(reference: string, signal: AbortSignal): Promise<string | null>;
+  /** Like `ContainerEngine.readRegistryDigest`, for whichever manager answers. */
+  readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
+  /** Fetches an image's manifest, which counts as a pull. Returns null if the registry cannot tell. */
+  resolveImage(reference: string, signal: AbortSignal): Promise<RegistryImage | null>;
   /** Passes on the registry credentials of the image. Returns the ID. */
   createService(spec: ServiceSpec, signal: AbortSignal): Promise<string>;
   /** Passes on the registry credentials of the image. Returns false if the service has changed since it was observed. */

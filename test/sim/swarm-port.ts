@@ -53,6 +53,12 @@ export function openSimSwarm(world: SimWorld): Swarm {
 
   const findService = (id: string) => swarm.services.find(({ ID }) => ID === id);
 
+  function resolveImage(reference: string) {
+    const [tag = '', pinned] = reference.split('@');
+    if (!world.registry.has(tag)) return null;
+    return { digest: pinned ?? readSimDigest(world, tag), platforms: swarm.imagePlatforms };
+  }
+
   return {
     observe: (signal) => call('observe', '', signal, () => swarm.observe()),
     listTasks: (signal) => call('listTasks', '', signal, () => swarm.observe().tasks),
@@ -66,10 +72,8 @@ export function openSimSwarm(world: SimWorld): Swarm {
       if (!world.isReachable) throw new Fault('ENGINE_UNREACHABLE', 'cannot reach the simulated engine');
       return swarm.localNodeId;
     },
-    resolveImage: (reference, signal) =>
-      call('resolveImage', reference, signal, () =>
-        world.registry.has(reference) ? readSimDigest(world, reference) : null,
-      ),
+    resolveImage: (reference, signal) => call('resolveImage', reference, signal, () => resolveImage(reference)),
+    readRegistryDigest: (image, signal) => call('readRegistryDigest', image, signal, () => readSimDigest(world, image)),
     createService: (spec, signal) => call('createService', spec.Name, signal, () => swarm.createService(spec)),
     updateService: ({ ID, Version }, spec, signal) =>
       call('updateService', spec.Name, signal, () => {

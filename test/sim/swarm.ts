@@ -46,6 +46,9 @@ export class SimSwarm {
   readonly contents = new Map<string, Uint8Array>();
   /** A task keeps the behaviour that it started with. */
   readonly taskBehaviours = new WeakMap<SwarmTask, Behaviour>();
+  apiVersion = '1.51';
+  /** The platforms of every image in the registry. */
+  imagePlatforms = [{ Architecture: 'amd64', OS: 'linux' }];
   /** Lets the cluster answer while the world's engine is unreachable. */
   hasOtherManagers = false;
   /** Called for the events of services. Tasks raise none. */
@@ -101,6 +104,7 @@ export class SimSwarm {
     });
     return structuredClone({
       clusterId,
+      apiVersion: this.apiVersion,
       ...(this.localNodeId === null || !this.world.isReachable ? {} : { localNodeId: this.localNodeId }),
       services,
       tasks,

@@ -37,8 +37,9 @@ import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
-import { loadImage, readRegistryDigest, removeImage, saveImage, tagImage } from './images.ts';
+import { loadImage, removeImage, saveImage, tagImage } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
+import { RegistryDigests } from './registry-digests.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
 import { chownVolumeRoot } from './volume-owner.ts';
 
@@ -101,6 +102,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     redact,
   );
   const compose = openCompose({ run, environment, host, limits });
+  const digests = new RegistryDigests(environment);
   const cache = new ContainerCache(() => clock.nowMs());
   const { identify, inspect, observe, observeProject, observeImages, findProject } = createStateReader(
     client,
@@ -295,7 +297,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         pullImage(client, image, auth, signal, platform),
       ),
     readRegistryDigest: (image, signal) =>
-      withRegistryAuth(image, { environment, run, signal }, (auth) => readRegistryDigest(client, image, auth, signal)),
+      withRegistryAuth(image, { environment, run, signal }, (auth) =>
+        digests.read({ client, image, auth, isOnThisHost: options.isOnThisHost, signal }),
+      ),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
     saveImage: (id, signal) => saveImage(client, id, signal),
     loadImage: (image, signal) => loadImage(client, image, signal),

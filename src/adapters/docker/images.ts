@@ -1,35 +1,7 @@
-// The Engine API calls that read a tag's digest from its registry, and that tag, transfer and remove local images.
+// The Engine API calls that tag, transfer and remove local images.
 import { Fault } from '../../core/fault.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
-
-const REGISTRY_DEADLINE_MS = 60_000;
-
-/** The engine contacts the registry, so its certificates, proxy and insecure registries apply as they do to a pull. */
-export async function readRegistryDigest(
-  client: ApiClient,
-  image: string,
-  auth: string | null,
-  signal: AbortSignal,
-): Promise<string> {
-  const createFault = (reason: string): Fault =>
-    new Fault('IMAGE_PULL_FAILED', `cannot check ${image} in its registry: ${reason}`, { data: { image } });
-  const response = await client
-    .json<{ readonly Descriptor?: { readonly digest?: string } }>({
-      method: 'GET',
-      path: `/distribution/${image.split('/').map(encodeURIComponent).join('/')}/json`,
-      headers: auth === null ? {} : { 'x-registry-auth': auth },
-      deadlineMs: REGISTRY_DEADLINE_MS,
-      signal,
-    })
-    .catch((error: unknown) => {
-      if (signal.aborted) throw toAbortFault(signal);
-      throw error instanceof Fault && error.code !== 'ENGINE_UNREACHABLE' ? createFault(error.message) : error;
-    });
-  const digest = response.Descriptor?.digest ?? '';
-  if (!/^sha(256|384|512):[0-9a-f]{64,128}$/.test(digest)) throw createFault('the response has no digest');
-  return digest;
-}
 
 export async function tagImage(client: ApiClient, id: string, reference: string, signal: AbortSignal): Promise<void> {
   const { name, tag } = splitImage(reference);

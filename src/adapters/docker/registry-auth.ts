@@ -4,7 +4,7 @@ import type { Run } from '../process/run.ts';
 import { type Environment, getDockerConfigDir, readDockerConfig } from './api/endpoint.ts';
 import { runCredentialHelper } from './credential-helper.ts';
 
-interface Credentials {
+export interface Credentials {
   readonly username?: string;
   readonly password?: string;
   readonly identitytoken?: string;
@@ -19,7 +19,7 @@ export interface RegistryAccess {
   readonly note?: ((line: string) => void) | undefined;
 }
 
-const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
+export const DEFAULT_REGISTRY = 'https://index.docker.io/v1/';
 
 /**
  * Calls `request` with the X-Registry-Auth header for an image. The image may be public, so a broken credential helper
@@ -65,6 +65,8 @@ export async function readRegistryAuth(
   const encoded = Buffer.from(JSON.stringify(credentials)).toString('base64url');
   return encoded.padEnd(Math.ceil(encoded.length / 4) * 4, '=');
 }
+
+export const decodeRegistryAuth = (auth: string): Credentials => JSON.parse(Buffer.from(auth, 'base64url').toString());
 
 /** As in the Docker CLI, the first path component is a registry if it contains a dot or a colon, or is `localhost`. */
 export function getImageRegistry(image: string): string {

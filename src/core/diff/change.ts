@@ -45,6 +45,7 @@ export const CAUSES = {
   'network-removed': 'the network is no longer declared',
   'foreign-service': 'a Swarm service with this name exists but does not belong to the stack',
   'network-immutable': 'its definition changed, but Swarm cannot change a network',
+  'engine-too-old': 'the engine is too old for its definition',
   'service-missing': 'the Swarm service is missing',
   'service-edited': 'the Swarm service was changed manually',
   'mode-changed': 'its mode changed, which Swarm cannot update',

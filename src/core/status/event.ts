@@ -27,6 +27,7 @@ export type EventReason =
   | 'ImageCheckFailed'
   | 'ImageCheckRecovered'
   | 'ImageFound'
+  | 'ImageNotFollowed'
   | 'KeptDataRemoved'
   | 'LeaseLost'
   | 'Recovered'

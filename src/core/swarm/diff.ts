@@ -5,21 +5,24 @@ import type { Cause, Change, FieldChange, StackDiff } from '../diff/change.ts';
 import type { AddChange, DiffInput } from '../diff/context.ts';
 import { classifyDiff, listInputWarnings } from '../diff/diff.ts';
 import { digestParts } from '../render/content-digests.ts';
+import { fitToApi } from './api-fields.ts';
 import { compareSpecs } from './compare-specs.ts';
 import type { DesiredSwarmService } from './desired.ts';
 import { diffSwarmNetworks } from './diff-networks.ts';
 import { describeFileChanges, keepEqualConfigs, listMissingFileWarnings } from './files.ts';
 import { isPaused } from './halted-updates.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from './objects.ts';
-import { describeTask, listReplicas } from './replicas.ts';
+import { describeTask, hasFailed, listReplicas } from './replicas.ts';
+import { isScheduledJob, isSchedulerField } from './scheduled-jobs.ts';
 import { flattenSpec, getMode, getReplicas, OWNER_LABEL } from './spec-fields.ts';
-import { getServiceKey, listStackServices } from './stack-objects.ts';
-import { listChangedVolumes, listLeftVolumes, listStrandedVolumes } from './volume-warnings.ts';
+import { getServiceKey, listLiveTasks, listStackServices } from './stack-objects.ts';
+import { listLeftVolumes, listStrandedVolumes } from './volume-warnings.ts';
 
 interface Context extends DiffInput {
   readonly swarm: ObservedSwarm;
   readonly salt: string;
   readonly add: AddChange;
+  readonly warnings: string[];
 }
 
 /** `salt` is the one that the desired state's secrets are masked with. */
@@ -69,7 +72,7 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
     );
     const service = services.find(({ Spec }) => Spec.Name === Name);
     if (foreign) add('refuse', 'foreign-service', { service: wanted.key, id: foreign.ID, name: foreign.Spec.Name });
-    else diffService({ ...input, swarm, salt, add }, wanted, service);
+    else diffService({ ...input, swarm, salt, add, warnings }, wanted, service);
   }
 
   const leaves = [...listLeftVolumes(input, services), ...listStrandedVolumes(input, swarm, services)];
@@ -78,7 +81,7 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
     situation: classifyDiff(input, services.length > 0, changes),
     changes,
     untouched: declared.map(({ key }) => key).filter((key) => !changes.some(({ service }) => service === key)),
-    warnings: [...warnings, ...leaves, ...listChangedVolumes(input), ...listInputWarnings(input, changes)],
+    warnings: [...warnings, ...leaves, ...listInputWarnings(input, changes)],
     ...(leaves.length > 0 ? { leaves } : {}),
     observedDigest: digestParts(salt, ...services.map(({ ID, Spec }) => ID + describeSpec(Spec)).sort()),
   };
@@ -86,10 +89,17 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
 
 const describeSpec = (spec: ServiceSpec): string => JSON.stringify([...flattenSpec(spec)].sort());
 
-function diffService(context: Context, { key, spec }: DesiredSwarmService, service: SwarmService | undefined): void {
-  const { swarm, salt, add, applied, images } = context;
+function diffService(context: Context, wanted: DesiredSwarmService, service: SwarmService | undefined): void {
+  const { swarm, salt, add, warnings, applied, images } = context;
+  const { key } = wanted;
+  const { spec, omitted, refusal } = fitToApi(wanted.spec, swarm);
   const before = applied?.desired.swarm?.services.find((candidate) => candidate.key === key)?.spec;
   const subject = { service: key, id: service?.ID ?? null, name: spec.Name };
+  warnings.push(...omitted.map((reason) => `service ${key} runs without a setting: ${reason}`));
+  if (refusal) {
+    add('refuse', 'engine-too-old', { ...subject, detail: refusal });
+    return;
+  }
   if (!service) {
     add('create', before ? 'service-missing' : 'new-service', subject);
     return;
@@ -101,15 +111,27 @@ function diffService(context: Context, { key, spec }: DesiredSwarmService, servi
     declared,
     swarm,
   );
+  const isScheduled = isScheduledJob(context, key);
   const fields = [
     ...compareSpecs({ desired: spec, observed: service.Spec, applied: before, pin: images?.pins[key], swarm, salt }),
     ...files.map(({ note: _note, ...field }) => field),
-  ];
+  ].filter((field) => !(isScheduled && isSchedulerField(field)));
   const detail = files.flatMap(({ note }) => note ?? []).join('; ');
   if (getMode(spec) !== getMode(service.Spec)) add('recreate', 'mode-changed', { ...subject, fields });
-  else if (fields.length > 0)
-    add('update', findCause(context, { key, spec }, before, fields), { ...subject, fields, detail });
+  else if (fields.length > 0) {
+    const cause = findCause(context, wanted, before, fields);
+    // Any update ends a job's run, so the repair of a manual edit waits for it.
+    if (isScheduled && cause === 'service-edited' && listLiveTasks(swarm, service).length > 0)
+      warnings.push(`job ${key} was changed manually, which is repaired once its run has ended`);
+    else add('update', cause, { ...subject, fields, detail });
+  } else if (isScheduled) warnAboutFailedRun(context, key, service);
   else diffTasks(context, service, subject);
+}
+
+/** Only its scheduler runs a job again. */
+function warnAboutFailedRun({ swarm, index, warnings }: Context, key: string, service: SwarmService): void {
+  const failed = listReplicas(swarm, service, index.observed.atMs).find(({ task }) => hasFailed(task));
+  if (failed) warnings.push(`the last run of job ${key} failed: ${describeTask(swarm, failed.task)}`);
 }
 
 function findCause(

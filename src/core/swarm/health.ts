@@ -5,6 +5,7 @@ import type { Health, HealthProblem } from '../status/health.ts';
 import { describeHalt, isPaused, isRolledBack } from './halted-updates.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from './objects.ts';
 import { describeTask, listReplicas, type Replica } from './replicas.ts';
+import { isScheduledJob } from './scheduled-jobs.ts';
 import { getMode, getReplicas } from './spec-fields.ts';
 import { findService } from './stack-objects.ts';
 
@@ -102,10 +103,11 @@ function classifyFailure({ Status: { Err = '' } }: SwarmTask, mustComplete: bool
 }
 
 export function assessSwarmHealth(
-  { desired, applied, index }: Pick<DiffInput, 'desired' | 'applied' | 'index'>,
+  input: Pick<DiffInput, 'desired' | 'applied' | 'index' | 'isReverting'>,
   swarm: ObservedSwarm,
   sentUpdates?: Readonly<Record<string, SentUpdate>>,
 ): Health {
+  const { desired, applied, index } = input;
   const roles: Record<string, Role> = {};
   const unexplainedExits: string[] = [];
   const results = desired.services.map(({ name: key, oneShot }): ServiceHealth => {
@@ -114,6 +116,12 @@ export function assessSwarmHealth(
       const message = `service ${key} does not exist`;
       const problem = { service: key, containerId: null, code: 'SETTLE_TIMEOUT', message } as const;
       return { state: 'waiting', problem, role: 'running', ready: 0 };
+    }
+    if (isScheduledJob(input, key)) {
+      // Its runs are the scheduler's, and one that failed must not block the stack until the next.
+      const role = oneShot === true ? 'completed' : 'running';
+      roles[key] = role;
+      return { state: 'healthy', problem: null, role, ready: 0 };
     }
     const nowMs = index.observed.atMs;
     const health = assessService({ swarm, service, key, oneShot, nowMs, sent: sentUpdates?.[key] });

@@ -134,6 +134,8 @@ export interface ObservedSwarm {
   readonly clusterId: string;
   /** The ID of the node's own engine in `nodes`. Absent if another manager answered in its place. */
   readonly localNodeId?: string;
+  /** The API version in which the manager answered. */
+  readonly apiVersion?: string;
   readonly services: readonly SwarmService[];
   readonly tasks: readonly SwarmTask[];
   readonly nodes: readonly SwarmNode[];

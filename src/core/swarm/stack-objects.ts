@@ -23,6 +23,14 @@ export const isLive = (task: SwarmTask): boolean =>
 export const isOnReadyNode = (swarm: ObservedSwarm, task: SwarmTask): boolean =>
   swarm.nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'ready');
 
+/** The state of such a task is the last one that its node reported. */
+export const isOnDownNode = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
+  nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'down');
+
+/** Whether the task has a container or may get one, also on a node that is down or has yet to reconnect. */
+export const mayRun = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
+  task.NodeID ? !hasEnded(task) && nodes.some(({ ID }) => ID === task.NodeID) : isLive(task);
+
 /** Lists the service's tasks, newest first. */
 export const listTasks = (swarm: ObservedSwarm, service: Pick<SwarmService, 'ID'>): readonly SwarmTask[] =>
   swarm.tasks
@@ -40,7 +48,7 @@ export function listStoppingTasks(swarm: ObservedSwarm, project: string): readon
     (task) =>
       !services.has(task.ServiceID) &&
       task.Spec.ContainerSpec?.Labels?.[NAMESPACE_LABEL] === project &&
-      !hasEnded(task) &&
-      isOnReadyNode(swarm, task),
+      mayRun(swarm, task) &&
+      !isOnDownNode(swarm, task),
   );
 }

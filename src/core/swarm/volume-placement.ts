@@ -26,7 +26,7 @@ interface DriverConfig {
   readonly Options?: Readonly<Record<string, string>>;
 }
 
-const getDriverConfig = ({ VolumeOptions }: Mount): DriverConfig =>
+export const getDriverConfig = ({ VolumeOptions }: Mount): DriverConfig =>
   (VolumeOptions as { readonly DriverConfig?: DriverConfig } | undefined)?.DriverConfig ?? {};
 
 /** Swarm applies the driver options of a mount only if the node has no volume of that name yet. */

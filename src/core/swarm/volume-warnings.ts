@@ -19,17 +19,6 @@ export function listLeftVolumes({ desired }: DiffInput, services: readonly Swarm
   });
 }
 
-/** A manager does not know the volumes of other nodes, so this cannot be refused as it is on Compose. */
-export function listChangedVolumes({ desired, applied }: DiffInput): readonly string[] {
-  return desired.volumes
-    .filter(
-      ({ name, hash }) =>
-        hash !== '' &&
-        applied?.desired.volumes.some((old) => old.name === name && old.hash !== '' && old.hash !== hash),
-    )
-    .map(({ name }) => `the definition of volume ${name} changed, but a node that already has it keeps it as it is`);
-}
-
 /** Finds the local volumes on nodes that the declared constraints no longer allow. A volume does not follow its task. */
 export function listStrandedVolumes(
   { desired }: DiffInput,

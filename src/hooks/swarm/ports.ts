@@ -6,13 +6,13 @@ import { JOB_LABELS, listJobServices } from '../../core/swarm/job-service.ts';
 import { buildJobSpec } from '../../core/swarm/job-spec.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../core/swarm/objects.ts';
 import { OWNER_LABEL } from '../../core/swarm/spec-fields.ts';
-import { findService, hasEnded, listTasks } from '../../core/swarm/stack-objects.ts';
+import { findService, hasEnded, isOnDownNode, listTasks } from '../../core/swarm/stack-objects.ts';
 import { unescapeModel } from '../../core/swarm/translate/values.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
 import { assertServiceExists, createControllerPorts, type HookAdapters, type HookStack } from '../engine-ports.ts';
 import { type ExecCluster, endExec, exec } from './exec.ts';
 import { findJob, findJobService, killJob, removeJob, watchJob } from './jobs.ts';
-import { isOnDownNode, pollCluster } from './tasks.ts';
+import { pollCluster } from './tasks.ts';
 
 export interface SwarmHookAdapters extends ExecCluster, Pick<HookAdapters, 'http'> {
   /** Creates a service, and first the networks, configs and secrets that it lacks. */

@@ -1,5 +1,5 @@
-// Tells which tasks may still be doing work, and waits for changes in a cluster.
-import type { ObservedSwarm, SwarmTask } from '../../core/swarm/objects.ts';
+// Names the nodes of tasks, and waits for changes in a cluster.
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Swarm } from '../../ports/swarm.ts';
 
@@ -10,10 +10,6 @@ export interface Cluster {
 
 const FIRST_POLL_MS = 200;
 const MAX_POLL_MS = 2_000;
-
-/** The state of such a task is the last one that its node reported. */
-export const isOnDownNode = ({ nodes }: ObservedSwarm, task: SwarmTask): boolean =>
-  nodes.some(({ ID, Status }) => ID === task.NodeID && Status.State === 'down');
 
 export const getHostname = ({ nodes }: ObservedSwarm, nodeId = ''): string =>
   nodes.find(({ ID }) => ID === nodeId)?.Description?.Hostname ?? nodeId;

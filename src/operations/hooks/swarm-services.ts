@@ -1,12 +1,15 @@
 // Places and creates the Swarm services that hooks start, possibly before their stack is deployed.
 import { Fault } from '../../core/fault.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
+import { fitToApi } from '../../core/swarm/api-fields.ts';
 import { getHostname } from '../../core/swarm/constraints.ts';
 import { withFileIds } from '../../core/swarm/files.ts';
 import type { ServiceSpec } from '../../core/swarm/objects.ts';
+import { withPlatforms } from '../../core/swarm/platforms.ts';
 import type { OperationContext } from '../context.ts';
 import { createFiles } from '../runtime/swarm/files.ts';
 import { locateVolumes } from '../runtime/swarm/locate-volumes.ts';
+import { RegistryImages } from '../runtime/swarm/registry-images.ts';
 import { applyVolumeOwners } from '../runtime/swarm/volume-owners.ts';
 
 /** On any other node, the job would get an empty volume of the same name. */
@@ -42,15 +45,18 @@ export async function placeJob(
 /** Prepares the service's networks, configs, secrets and volumes as a deploy would, so that the deploy adopts them. */
 export async function createHookService(
   { deps }: OperationContext,
-  spec: ServiceSpec,
+  declared: ServiceSpec,
   desired: Desired,
   model: Model,
   signal: AbortSignal,
 ): Promise<void> {
   if (!desired.swarm || !model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
   const { swarm } = deps;
-  const { Networks = [], ContainerSpec } = spec.TaskTemplate;
+  const { Networks = [], ContainerSpec } = declared.TaskTemplate;
   const observed = await swarm.observe(signal);
+  const { spec: fitted, refusal } = fitToApi(declared, observed);
+  if (refusal) throw new Fault('ENGINE_TOO_OLD', `cannot create service ${declared.Name}: ${refusal}`);
+  const spec = withPlatforms(fitted, await new RegistryImages(swarm, signal).readPlatforms(ContainerSpec.Image));
   for (const { spec: network, isExternal } of desired.swarm.networks) {
     const isUsed = Networks.some(({ Target }) => Target === network.Name);
     if (isUsed && !isExternal && !observed.networks.some(({ Name }) => Name === network.Name))

@@ -2,7 +2,7 @@
 
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { isEngineUnavailable } from '../../core/engine-availability.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, type Fault } from '../../core/fault.ts';
 import { getRepository, isSameReference, readAppliedImages } from '../../core/images/pins.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { DesiredService } from '../../core/state/desired.ts';
@@ -10,6 +10,7 @@ import type { ImagePin, RegistryUpdate } from '../../core/state/image-pin.ts';
 import { isDue } from '../../core/status/schedule.ts';
 import { createDigestPin } from '../../core/swarm/images.ts';
 import type { OperationContext } from '../context.ts';
+import { isFromRegistry } from './pulled-images.ts';
 
 /** A failed check does not wait for the next scheduled time, which may be a week away. */
 const RETRY_MS = 15 * 60_000;
@@ -20,6 +21,8 @@ export interface ImageCheckResult {
   readonly found: readonly { readonly from: ImagePin; readonly to: ImagePin }[];
   /** The errors of the images that the previous check could still read. */
   readonly newFailures: ReadonlyMap<string, Fault>;
+  /** The deployed images that their registry lacks, unless the previous check found that too. */
+  readonly newUnfollowed: readonly ImagePin[];
   readonly hasRecovered: boolean;
 }
 
@@ -62,21 +65,29 @@ export async function checkRegistry(
   const updates: Record<string, RegistryUpdate> = {};
   const found: { from: ImagePin; to: ImagePin }[] = [];
   const failures = new Map<string, Fault>();
+  const unfollowed = new Map<string, ImagePin>();
+  const readDigest = (image: string): Promise<string> => {
+    // `localhost:5000` is a different registry on each node.
+    const key = `${ctx.node.name} ${image}`;
+    const request = digests.get(key) ?? (isSwarm ? ctx.deps.swarm : ctx.deps.engine).readRegistryDigest(image, signal);
+    digests.set(key, request);
+    return request;
+  };
   for (const service of applied?.desired.services ?? []) {
     const current = deployed[service.name];
     if (!current || !followsRegistry(service, current)) continue;
     const earlier = last?.updates[service.name];
     try {
-      // Each engine asks the registry itself, and `localhost:5000` is a different registry on each node.
-      const key = `${ctx.node.name} ${service.image}`;
-      const request = digests.get(key) ?? readDigest(ctx, service.image, isSwarm, signal);
-      digests.set(key, request);
-      const digest = `${getRepository(service.image)}@${await request}`;
+      // A Swarm service has a digest only if its registry named it.
+      if (!isSwarm && !(await isFromRegistry(ctx.deps, stack, current, readDigest))) {
+        unfollowed.set(current.id, current);
+        continue;
+      }
+      const newest = await readDigest(service.image);
+      const digest = `${getRepository(service.image)}@${newest}`;
       if (isSameReference(digest, current.digest ?? '')) continue;
       // On Swarm, each node pulls for itself.
-      const pin = isSwarm
-        ? createDigestPin(service.image, await request)
-        : await pullByDigest(ctx, service, digest, signal);
+      const pin = isSwarm ? createDigestPin(service.image, newest) : await pullByDigest(ctx, service, digest, signal);
       // The digest of a multi-platform image also changes when only another platform was rebuilt.
       if (pin.id === current.id) continue;
       const isKnown = earlier?.pin.id === pin.id && earlier.replaces === current.id;
@@ -91,26 +102,19 @@ export async function checkRegistry(
       if (earlier) updates[service.name] = earlier;
     }
   }
-  state.stack.imageChecks.put(stack, { checkedAtMs: clock.nowMs(), updates, failing: [...failures.keys()] });
+  state.stack.imageChecks.put(stack, {
+    checkedAtMs: clock.nowMs(),
+    updates,
+    failing: [...failures.keys()],
+    ...(unfollowed.size > 0 ? { unfollowed: [...unfollowed.keys()] } : {}),
+  });
   const wasFailing = last?.failing ?? [];
   return {
     found,
     newFailures: new Map([...failures].filter(([image]) => !wasFailing.includes(image))),
+    newUnfollowed: [...unfollowed.values()].filter(({ id }) => !last?.unfollowed?.includes(id)),
     hasRecovered: wasFailing.length > 0 && failures.size === 0,
   };
-}
-
-async function readDigest(
-  { deps }: OperationContext,
-  image: string,
-  isSwarm: boolean,
-  signal: AbortSignal,
-): Promise<string> {
-  const digest = await (isSwarm
-    ? deps.swarm.resolveImage(image, signal)
-    : deps.engine.readRegistryDigest(image, signal));
-  if (digest === null) throw new Fault('IMAGE_PULL_FAILED', `cannot read the digest of ${image} from its registry`);
-  return digest;
 }
 
 /** A pull by digest moves no tag, so nothing else on the engine is affected before the update is deployed. */

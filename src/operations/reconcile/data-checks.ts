@@ -3,6 +3,7 @@ import type { Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
 import { checkNodeChange } from './node-change.ts';
 import type { FleetAccess } from './node-handover.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
@@ -34,6 +35,7 @@ export async function findDataFault(
     dataOfOtherRuntime: () => needsData && checkRuntimeData(deps, stack),
     dataOfFormerName: () => renames.get(name),
     secondCopy: () => !conflicts.has(name) && checkSecondCopy(deps, stack, leaving),
+    changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),

@@ -9,6 +9,7 @@ const REFUSALS: Partial<Record<Cause, FaultCode>> = {
   'network-unlabelled': 'NETWORK_CONFLICT',
   'foreign-service': 'NAME_TAKEN',
   'network-immutable': 'NETWORK_IN_USE',
+  'engine-too-old': 'ENGINE_TOO_OLD',
   'network-in-use': 'NETWORK_IN_USE',
 };
 

@@ -34,6 +34,8 @@ export function defineStackScope(store: StateStore) {
     }),
     rollbacks: define<RollbackRecord>('refused/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     imageChecks: define<ImageCheck>('image-check/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
+    /** The IDs of the images that are known to have come from their registry. */
+    pulledImages: define<readonly string[]>('pulled-images/', { clearOn: ['purge', 'drill-end'] }),
     /** The IDs of the images that were rolled back. They are not deployed as updates again. */
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** It survives an uninstall, because the images do. */

@@ -13,11 +13,12 @@ import type { EngineIdentity } from '../../../src/ports/node-connection.ts';
 
 /** Listens on `socket`, or else on a loopback port. It never answers `/wait`, and answers nothing while it is silent. */
 export async function startFakeEngine(socket?: string) {
-  const engine = { id: 'first', isSilent: false, paths: [] as string[] };
+  const engine = { id: 'first', isSilent: false, isPodman: false, paths: [] as string[] };
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     const path = (request.url ?? '').replace(/^\/v[\d.]+/, '');
     engine.paths.push(path);
     if (engine.isSilent || path === '/wait') return;
+    if (engine.isPodman) response.setHeader('libpod-api-version', '5.6.0');
     response.end(JSON.stringify({ ID: engine.id, Name: 'attic-1', ApiVersion: '1.45', ServerVersion: '26.1.0' }));
   });
   await once(socket ? server.listen(socket) : server.listen(0, '127.0.0.1'), 'listening');

@@ -283,3 +283,35 @@ describe('a tag that moved in the registry', () => {
     expect(await sim.evaluate()).toMatchObject([{ kind: 'invalid', diagnostics: [{ code: 'SPEC_INVALID' }] }]);
   });
 });
+
+describe('the containerd image store', () => {
+  beforeEach(() => {
+    sim.world.hasContainerdStore = true;
+  });
+
+  it('keeps an image that was made by hand, and says so once', async () => {
+    await install(SCHEDULE);
+    sim.world.moveTag(IMAGE, 'by-hand');
+    await apply();
+    await startController();
+    await pass(11 * MINUTE);
+    expect(listImages()).toEqual([version('by-hand')]);
+    expect([listEvents('ImageNotFollowed').length, listEvents('ImageCheckFailed').length]).toEqual([1, 0]);
+  });
+
+  it('follows an image that was there before, if the registry has it', async () => {
+    sim.world.addImage(IMAGE);
+    await install(SCHEDULE);
+    await startController();
+    sim.world.publish(IMAGE, '2');
+    await waitUntilRunning('2');
+  });
+
+  it('follows a pulled image that the registry has deleted since', async () => {
+    await install(SCHEDULE);
+    await startController();
+    sim.world.published.clear();
+    sim.world.publish(IMAGE, '2');
+    await waitUntilRunning('2');
+  });
+});

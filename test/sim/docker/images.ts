@@ -3,21 +3,26 @@ import { Fault } from '../../../src/core/fault.ts';
 import { getRepository } from '../../../src/core/images/pins.ts';
 import { computeSimImageId, type SimWorld } from './world.ts';
 
-const toDigest = (id: string): string => computeSimImageId('manifest', id);
+const toDigest = (world: SimWorld, id: string): string =>
+  world.hasContainerdStore ? id : computeSimImageId('manifest', id);
 
 export function readSimDigest(world: SimWorld, image: string): string {
-  const id = world.registry.get(image);
+  const id =
+    world.registry.get(image) ?? [...world.published].find((known) => image.endsWith(`@${toDigest(world, known)}`));
   if (id === undefined)
-    throw new Fault('IMAGE_PULL_FAILED', `cannot check ${image}: manifest unknown`, { data: { image } });
-  return toDigest(id);
+    throw new Fault('IMAGE_PULL_FAILED', `cannot check ${image}: manifest unknown`, {
+      data: { image, isUnknown: true },
+    });
+  return toDigest(world, id);
 }
 
-export function pullSimImage({ engine, registry, published }: SimWorld, image: string): void {
+export function pullSimImage(world: SimWorld, image: string): void {
+  const { engine, registry, published } = world;
   const tagged = registry.get(image);
-  const id = tagged ?? [...published].find((candidate) => image.endsWith(`@${toDigest(candidate)}`));
+  const id = tagged ?? [...published].find((candidate) => image.endsWith(`@${toDigest(world, candidate)}`));
   if (id === undefined) throw new Fault('IMAGE_MISSING', `cannot pull ${image}: manifest unknown`, { data: { image } });
   if (engine.imageId(image) === id) return;
-  const digests = [`${getRepository(image)}@${toDigest(id)}`];
+  const digests = [`${getRepository(image)}@${toDigest(world, id)}`];
   engine.addImage({ labels: {}, behaviour: null, ...engine.images.get(id), id, digests }, tagged ? image : null);
 }
 

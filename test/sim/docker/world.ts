@@ -91,6 +91,9 @@ export class SimWorld {
 
   // --- Images ---
 
+  /** With it, an image's ID is its digest, and every image has one. */
+  hasContainerdStore = false;
+
   /** Returns the image ID, which depends only on the reference and `version`. */
   addImage(
     reference: string,
@@ -101,8 +104,9 @@ export class SimWorld {
     } = {},
   ): string {
     const id = computeSimImageId(reference, options.version ?? '1');
+    const digests = this.hasContainerdStore ? [`${reference.replace(/:[^:/]*$/, '')}@${id}`] : [];
     this.engine.addImage(
-      { id, digests: [], labels: options.labels ?? {}, behaviour: options.behaviour ?? null },
+      { id, digests, labels: options.labels ?? {}, behaviour: options.behaviour ?? null },
       reference,
     );
     return id;

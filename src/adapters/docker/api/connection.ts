@@ -184,12 +184,16 @@ export class EngineConnection implements EngineGate {
   async #probe(client: ApiClient): Promise<Session> {
     const deadlineMs = this.#isRemote() ? this.#limits.remoteProbeMs : null;
     const { body, headers, socket } = await requestInfo(client, deadlineMs, this.#closed.signal);
+    // Podman reports health and configuration differently, so containers would be recreated, or taken for healthy.
+    if ('libpod-api-version' in headers)
+      throw new Fault('ENGINE_UNSUPPORTED', `the engine at ${this.#route.address} is Podman, which is not supported`, {
+        data: { node: this.host.node ?? LOCAL_NODE },
+      });
     const info = parseInfo(body);
     const text = (key: string): string => (typeof info[key] === 'string' ? info[key].slice(0, 256) : '');
     const swarm = info['Swarm'] as { ControlAvailable?: boolean; Cluster?: { ID?: string } } | undefined;
     const identity = {
-      // Podman makes up a new ID for each request.
-      id: 'libpod-api-version' in headers ? '' : text('ID'),
+      id: text('ID'),
       hostname: text('Name'),
       version: text('ServerVersion'),
       architecture: text('Architecture'),

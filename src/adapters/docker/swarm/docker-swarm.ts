@@ -8,8 +8,8 @@ import type { Run } from '../../process/run.ts';
 import { type ApiRequest, openApiClient } from '../api/client.ts';
 import type { EngineHost, Environment } from '../api/endpoint.ts';
 import { readLogs } from '../api/read-logs.ts';
-import { readRegistryDigest } from '../images.ts';
-import { readRegistryAuth } from '../registry-auth.ts';
+import { readRegistryAuth, withRegistryAuth } from '../registry-auth.ts';
+import { inspectRegistryImage, RegistryDigests } from '../registry-digests.ts';
 import { type ManagerLimits, Managers } from './managers.ts';
 import { listTasks, readCluster, readNodeId } from './read-cluster.ts';
 import { toSwarmFault } from './swarm-errors.ts';
@@ -25,6 +25,8 @@ export interface DockerSwarmOptions {
   /** Supplies PATH, HOME and DOCKER_CONFIG. It defaults to `process.env`. */
   readonly environment?: Environment;
   readonly redact?: (text: string) => string;
+  /** Whether the node's own engine runs on this host. */
+  readonly isOnThisHost?: () => Promise<boolean>;
   readonly limits?: Partial<ManagerLimits>;
 }
 
@@ -49,6 +51,7 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
   const own = openApiClient(host, CLIENT_LIMITS, redact);
   const others = (options.otherManagers ?? []).map((other) => openApiClient(other, CLIENT_LIMITS, redact));
   const managers = new Managers(own, others, options.cluster ?? ANY_CLUSTER, options.limits);
+  const digests = new RegistryDigests(environment);
 
   /** Swarm stores the credentials with the service, and gives them to the nodes that pull its image. */
   async function getAuthHeaders(spec: ServiceSpec, signal: AbortSignal): Promise<Record<string, string>> {
@@ -105,11 +108,18 @@ export function openDockerSwarm(options: DockerSwarmOptions): DockerSwarm {
       await new Promise((resolve) => body.on('data', onChange).on('error', resolve).on('close', resolve));
     },
     readNodeId: (signal) => readNodeId(own, signal),
+    async readRegistryDigest(image, signal) {
+      const { client, isOwn } = await managers.select(signal);
+      const isOnThisHost = isOwn ? options.isOnThisHost : undefined;
+      return withRegistryAuth(image, { environment, run, signal }, (auth) =>
+        digests.read({ client, image, auth, isOnThisHost, signal }),
+      );
+    },
     async resolveImage(reference, signal) {
       const auth = await readRegistryAuth(reference, environment, run, signal);
       const { client } = await managers.select(signal);
       try {
-        return await readRegistryDigest(client, reference, auth, signal);
+        return await inspectRegistryImage(client, reference, auth, signal);
       } catch (error) {
         if (signal.aborted || !(error instanceof Fault) || isEngineUnavailable(error.code)) throw error;
         return null;

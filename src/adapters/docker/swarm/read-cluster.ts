@@ -27,6 +27,7 @@ export async function readCluster({ client, clusterId, isOwn }: Manager, signal:
   const tasks = await listTasks(client, signal);
   return {
     clusterId,
+    apiVersion: (await client.version()).api,
     ...(localNodeId === null ? {} : { localNodeId }),
     services,
     tasks,

@@ -4,6 +4,7 @@ import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { recordBuiltImages } from '../../images/built-images.ts';
+import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 
@@ -48,13 +49,15 @@ export function pullImages(run: DeployRun): Step<DeployTarget> {
     },
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
-      const { engine } = run.ctx.forStack(evaluated.stack).node;
+      const { deps } = run.ctx.forStack(evaluated.stack);
       const release = await run.worker?.acquire(ctx.signal);
       try {
         for (const [image, platform] of needs.pull) {
           ctx.note(`pulling ${image}`);
-          await engine.pull(image, ctx.signal, platform, (line) => ctx.note(line));
+          await deps.engine.pull(image, ctx.signal, platform, (line) => ctx.note(line));
         }
+        if (evaluated.stack.imageSchedule)
+          await recordPulledImages(deps, payload.stack, [...needs.pull.keys()], ctx.signal);
         ctx.cache.set(pulledKey.at(payload.stack), new Set(needs.pull.keys()));
       } finally {
         release?.();

@@ -3,6 +3,8 @@
 import type { Change } from '../../../core/diff/change.ts';
 import { Fault } from '../../../core/fault.ts';
 import { formatActivity } from '../../../core/plan/format.ts';
+import type { ImagePin } from '../../../core/state/image-pin.ts';
+import { fitToApi } from '../../../core/swarm/api-fields.ts';
 import { isPredefinedNetwork, withNetworkNames } from '../../../core/swarm/compare-specs.ts';
 import type { DesiredSwarm } from '../../../core/swarm/desired.ts';
 import { formatMissingNetwork } from '../../../core/swarm/diff-networks.ts';
@@ -16,7 +18,9 @@ import {
   toSentUpdate,
 } from '../../../core/swarm/halted-updates.ts';
 import { runsImage } from '../../../core/swarm/images.ts';
+import type { Transition } from '../../../core/swarm/leaving-writers.ts';
 import type { ObservedSwarm, ServiceSpec, SwarmService } from '../../../core/swarm/objects.ts';
+import { getPlatforms, type Platform, withPlatforms } from '../../../core/swarm/platforms.ts';
 import { listReplicas } from '../../../core/swarm/replicas.ts';
 import { flattenTaskSpec, OWNER_LABEL } from '../../../core/swarm/spec-fields.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -25,6 +29,8 @@ import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../forbidden-changes.ts';
 import type { RunContext } from '../stack-runtime.ts';
 import { createFiles } from './files.ts';
+import { assertWritersReachable, stopLeavingWriters } from './leaving-writers.ts';
+import { RegistryImages } from './registry-images.ts';
 import { waitForRemovedTasks } from './remove.ts';
 import { updateService } from './update-service.ts';
 import { applyVolumeOwners } from './volume-owners.ts';
@@ -47,34 +53,47 @@ export async function applyChanges(deps: Dependencies, stack: EvaluatedStack, ct
   };
   assertNotHalted(deps, stack, observed);
 
+  const sent = changes.filter(({ repair }) => repair !== 'remove');
+  const removals = changes.filter(({ repair }) => repair === 'remove' || repair === 'recreate');
+  const transition: Transition = {
+    project: desired.project,
+    sent: sent.flatMap(({ service }) => model.services.get(service) ?? []),
+    declared: [...model.services.values()],
+    removed: removals.flatMap(({ id }) => id ?? []),
+  };
+  assertWritersReachable(observed, transition);
+
   const fileIds = await createFiles(swarm, desired.swarm, model.contents, observed, signal);
   await createNetworks(deps, desired.swarm, observed, ctx);
   const specs = new Map<Change, ServiceSpec>();
-  const digests = new Map<string, string | null>();
-  for (const change of changes.filter(({ repair }) => repair !== 'remove')) {
+  const registry = new RegistryImages(swarm, signal);
+  for (const change of sent) {
     const declared = model.services.get(change.service);
     if (!declared) throw new Error(`the resolved stack has no service ${change.service}`);
     const live = findLive(change)?.Spec;
     const { Labels, TaskTemplate, ...rest } = withFileIds(
-      keepEqualConfigs(declared, live, desired.swarm, observed),
+      keepEqualConfigs(fitToApi(declared, observed).spec, live, desired.swarm, observed),
       fileIds,
     );
-    const Image = await selectImage(deps, stack, { key: change.service, declared, live, digests }, signal);
-    specs.set(change, {
+    const Image = await selectImage(registry, declared, live, stack.images.pins[change.service]);
+    const spec = {
       ...rest,
       Labels: { ...Labels, [OWNER_LABEL]: desired.projectDir },
       TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate.ContainerSpec, Image } },
-    });
+    };
+    specs.set(change, withPlatforms(spec, await selectPlatforms(registry, spec, live, observed)));
   }
   await applyVolumeOwners(deps, desired, [...specs.values()], observed, signal);
 
-  for (const change of changes) {
-    if (change.id === null || (change.repair !== 'remove' && change.repair !== 'recreate')) continue;
+  for (const change of removals) {
+    if (change.id === null) continue;
     beginChange(change);
     await swarm.removeService(change.id, signal);
   }
   // An interrupted deploy may have removed a service too.
   await waitForRemovedTasks(deps, desired.project, signal);
+  const updates = sent.filter((change) => !removals.includes(change) && change.cause !== 'update-paused');
+  await stopLeavingWriters(deps, observed, transition, updates, ctx);
 
   // Updates come first, because they may release a port that a new service publishes.
   const creations: [Change, ServiceSpec][] = [];
@@ -163,41 +182,46 @@ async function createNetworks(
   }
 }
 
-interface ImageChoice {
-  readonly key: string;
-  readonly declared: ServiceSpec;
-  readonly live: ServiceSpec | undefined;
-  /** The registry's answers in this deploy, so that services with one tag get one image. */
-  readonly digests: Map<string, string | null>;
-}
-
 /** Appends the registry's digest to a new tag, so that all nodes and all later tasks run the same image. */
 async function selectImage(
-  { swarm }: Dependencies,
-  { images }: EvaluatedStack,
-  { key, declared, live, digests }: ImageChoice,
-  signal: AbortSignal,
+  registry: RegistryImages,
+  declared: ServiceSpec,
+  live: ServiceSpec | undefined,
+  pin: ImagePin | undefined,
 ): Promise<string> {
   const image = declared.TaskTemplate.ContainerSpec.Image;
   const running = live?.TaskTemplate.ContainerSpec.Image;
-  const pin = images.pins[key];
   if (image.includes('@')) return running && runsImage(running, image, undefined) ? running : image;
   if (running && runsImage(running, image, pin)) return running;
-  if (pin) return `${image}@${pin.id}`;
-  if (!digests.has(image)) digests.set(image, await swarm.resolveImage(image, signal));
-  const digest = digests.get(image);
-  return digest ? `${image}@${digest}` : image;
+  return pin ? `${image}@${pin.id}` : registry.pinTag(image);
+}
+
+/** A service that has no platforms gets them only when its tasks are replaced anyway. */
+async function selectPlatforms(
+  registry: RegistryImages,
+  spec: ServiceSpec,
+  live: ServiceSpec | undefined,
+  observed: ObservedSwarm,
+): Promise<readonly Platform[]> {
+  const { Image } = spec.TaskTemplate.ContainerSpec;
+  if (live?.TaskTemplate.ContainerSpec.Image === Image) {
+    const platforms = getPlatforms(live);
+    if (platforms.length > 0 || hasSameTasks(spec, live, observed)) return platforms;
+  }
+  // Without a digest, each node runs what its own tag points to.
+  return Image.includes('@') ? registry.readPlatforms(Image) : [];
+}
+
+function hasSameTasks(spec: ServiceSpec, live: ServiceSpec, observed: ObservedSwarm): boolean {
+  const describe = ({ TaskTemplate: { Placement: _placement, ...template } }: ServiceSpec): string =>
+    JSON.stringify([...flattenTaskSpec(template)].sort());
+  return describe(spec) === describe(withNetworkNames(live, spec, observed));
 }
 
 /** Swarm replaces the tasks for any difference in their template, even for another order or an explicit default. */
 function keepTasks(spec: ServiceSpec, live: ServiceSpec, observed: ObservedSwarm, isForced: boolean): ServiceSpec {
-  const describe = ({ TaskTemplate: { Placement: _placement, ...template } }: ServiceSpec): string =>
-    JSON.stringify([...flattenTaskSpec(template)].sort());
-  const isSame = describe(spec) === describe(withNetworkNames(live, spec, observed));
   const { Placement = {} } = spec.TaskTemplate;
-  const Platforms = live.TaskTemplate.Placement?.['Platforms'];
   const ForceUpdate = (live.TaskTemplate.ForceUpdate ?? 0) + (isForced ? 1 : 0);
-  if (!isSame) return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
-  const placement = Platforms ? { ...Placement, Platforms } : Placement;
-  return { ...spec, TaskTemplate: { ...live.TaskTemplate, Placement: placement, ForceUpdate } };
+  const template = hasSameTasks(spec, live, observed) ? { ...live.TaskTemplate, Placement } : spec.TaskTemplate;
+  return { ...spec, TaskTemplate: { ...template, ForceUpdate } };
 }

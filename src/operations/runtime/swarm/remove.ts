@@ -3,6 +3,7 @@ import { asFault, Fault } from '../../../core/fault.ts';
 import type { Desired } from '../../../core/state/desired.ts';
 import { listUndeclaredNetworks } from '../../../core/swarm/diff-networks.ts';
 import { listJobServices } from '../../../core/swarm/job-service.ts';
+import type { ObservedSwarm, SwarmTask } from '../../../core/swarm/objects.ts';
 import { listStackServices, listStoppingTasks } from '../../../core/swarm/stack-objects.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import type { RunContext } from '../stack-runtime.ts';
@@ -26,15 +27,24 @@ export async function removeStack(deps: Dependencies, project: string, signal: A
 }
 
 /** The containers of a removed service hold their ports and write to their volumes until they have stopped. */
-export async function waitForRemovedTasks(deps: Dependencies, project: string, signal: AbortSignal): Promise<void> {
-  const { swarm, clock, settings } = deps;
+export function waitForRemovedTasks(deps: Dependencies, project: string, signal: AbortSignal): Promise<void> {
+  const subject = `the tasks of the removed services of stack ${project}`;
+  return waitUntilEnded(deps, subject, (observed) => listStoppingTasks(observed, project), signal);
+}
+
+export async function waitUntilEnded(
+  { swarm, clock, settings }: Dependencies,
+  subject: string,
+  listRemaining: (observed: ObservedSwarm) => readonly SwarmTask[],
+  signal: AbortSignal,
+): Promise<void> {
   const startMs = clock.nowMs();
   for (;;) {
-    const tasks = listStoppingTasks(await swarm.observe(signal), project);
+    const tasks = listRemaining(await swarm.observe(signal));
     if (tasks.length === 0) return;
     const graceMs = Math.max(...tasks.map(({ Spec }) => Number(Spec.ContainerSpec['StopGracePeriod'] ?? 0) / 1e6));
     if (clock.nowMs() - startMs > settings.timeoutMs + graceMs)
-      throw new Fault('SETTLE_TIMEOUT', `the tasks of the removed services of stack ${project} did not stop in time`);
+      throw new Fault('SETTLE_TIMEOUT', `${subject} did not stop in time`);
     await clock.sleep(POLL_MS, signal);
   }
 }

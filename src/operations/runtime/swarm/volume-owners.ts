@@ -5,6 +5,7 @@ import { digestParts } from '../../../core/render/content-digests.ts';
 import type { Desired, VolumeOwner } from '../../../core/state/desired.ts';
 import { JOB_LABELS, toJobServiceName } from '../../../core/swarm/job-service.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../../core/swarm/objects.ts';
+import { getPlatforms, withPlatforms } from '../../../core/swarm/platforms.ts';
 import { describeTask } from '../../../core/swarm/replicas.ts';
 import { hasEnded, listStackServices, listTasks } from '../../../core/swarm/stack-objects.ts';
 import { classifyVolume, listVolumeMounts, mountsVolume, placeVolume } from '../../../core/swarm/volume-placement.ts';
@@ -45,8 +46,12 @@ function buildOwnerJob(
     Constraints = [`node.id == ${placed.swarmNode.ID}`];
   }
   // The job copies the image's files into a new volume. The services do not, because that would reset its owner.
-  const VolumeOptions = { ...(mount['VolumeOptions'] as object), NoCopy: false, Subpath: '' };
-  return {
+  const {
+    NoCopy: _noCopy,
+    Subpath: _subpath,
+    ...VolumeOptions
+  } = { ...(mount['VolumeOptions'] as Record<string, unknown>) };
+  const job: ServiceSpec = {
     Name: toJobServiceName(`${project}-volume-owner-${digestParts(project, volume).slice(0, 12)}`),
     Labels: { [JOB_LABELS.owner]: `${project}/volume-owner`, [JOB_LABELS.project]: project },
     Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
@@ -62,6 +67,7 @@ function buildOwnerJob(
       RestartPolicy: { Condition: 'none' },
     },
   };
+  return withPlatforms(job, getPlatforms(users[0]!));
 }
 
 /** The job is idempotent, so one that a crash left behind is replaced. */

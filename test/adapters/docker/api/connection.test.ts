@@ -69,6 +69,15 @@ describe('an engine connection', () => {
     expect(count(engine.paths, '/info')).toBe(1);
   });
 
+  it('lets no call through to Podman', async () => {
+    const engine = await startFakeEngine();
+    engine.isPodman = true;
+    const { call, connection } = connectNode({ host: engine.host });
+    await expect(call()).rejects.toMatchObject({ code: 'ENGINE_UNSUPPORTED' });
+    await expect(connection.identify()).rejects.toMatchObject({ code: 'ENGINE_UNSUPPORTED' });
+    expect(engine.paths).not.toContain('/call');
+  });
+
   it('reconnects to a node that was silent', async () => {
     const engine = await startFakeEngine();
     engine.isSilent = true;
