@@ -1,16 +1,25 @@
 // Tracks the running deploys, and cancels those that a newer commit supersedes.
 import type { LoadedStack } from '../core/spec/loaded.ts';
-import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
+import { digestDeclaration } from '../operations/hooks/hooks-digest.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import type { ControllerScope } from './scope.ts';
 
 /** A new commit supersedes running deploys once no further push has arrived for this long. */
 const SUPERSEDE_DEBOUNCE_MS = 1_000;
 
+function findDeclaration({ fleet }: FleetSnapshot, name: string): string | null {
+  const stack = fleet.stacks.get(name);
+  return stack ? digestDeclaration(stack) : null;
+}
+
 export class ActiveDeploys {
   readonly #scope: ControllerScope;
   /** Cancels the pending timer of `supersedeSoon`. */
   #supersedeTimer: AbortController | null = null;
-  readonly #deploying = new Map<string, { readonly sourceDigest: string; readonly superseded: AbortController }>();
+  readonly #deploying = new Map<
+    string,
+    { readonly declaration: string | null; readonly superseded: AbortController }
+  >();
 
   constructor(scope: ControllerScope) {
     this.#scope = scope;
@@ -21,23 +30,24 @@ export class ActiveDeploys {
   }
 
   /** Whether the stack is being deployed from another declaration than this one. */
-  isOutdated({ name, sourceDigest }: LoadedStack): boolean {
-    const running = this.#deploying.get(name);
-    return running !== undefined && running.sourceDigest !== sourceDigest;
+  isOutdated(stack: LoadedStack): boolean {
+    const running = this.#deploying.get(stack.name);
+    return running !== undefined && running.declaration !== digestDeclaration(stack);
   }
 
-  /** Runs `work` as the stack's deploy. Its signal is aborted when the declaration changes. */
-  async track<T>(evaluated: EvaluatedStack, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
+  /**
+   * Runs `work` as the stack's deploy. Its signal is aborted when the declaration is no longer that of `snapshot`, which
+   * is the commit that was reconciled, even if a rollback or heal deploys an older one.
+   */
+  async track<T>(name: string, snapshot: FleetSnapshot, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
     const superseded = new AbortController();
-    // Track the declared revision, even when a rollback deploys an older one.
-    this.#deploying.set(evaluated.name, {
-      sourceDigest: evaluated.rolledBackFrom?.sourceDigest ?? evaluated.stack.sourceDigest,
-      superseded,
-    });
+    this.#deploying.set(name, { declaration: findDeclaration(snapshot, name), superseded });
+    // A commit may have arrived while the stack was evaluated.
+    if (this.#isSuperseded(name)) this.supersedeSoon();
     try {
       return await work(superseded.signal);
     } finally {
-      this.#deploying.delete(evaluated.name);
+      this.#deploying.delete(name);
     }
   }
 
@@ -48,13 +58,17 @@ export class ActiveDeploys {
     this.#supersedeTimer = waiting;
     this.#scope.deps.clock.sleep(SUPERSEDE_DEBOUNCE_MS, waiting.signal, true).then(
       () => {
-        const fleet = this.#scope.revision.snapshot?.fleet;
-        for (const [name, { sourceDigest, superseded }] of this.#deploying)
-          if (fleet && !fleet.broken.has(name) && fleet.stacks.get(name)?.sourceDigest !== sourceDigest)
-            if (!this.#scope.revision.isRequestStack(name)) superseded.abort();
+        for (const [name, { superseded }] of this.#deploying) if (this.#isSuperseded(name)) superseded.abort();
       },
       () => {},
     );
+  }
+
+  #isSuperseded(name: string): boolean {
+    const { revision } = this.#scope;
+    const { snapshot } = revision;
+    if (!snapshot || snapshot.fleet.broken.has(name)) return false;
+    return findDeclaration(snapshot, name) !== this.#deploying.get(name)?.declaration && !revision.isRequestStack(name);
   }
 
   close(): void {

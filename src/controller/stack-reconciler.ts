@@ -18,6 +18,7 @@ import { CONTROLLER_POLICY } from '../operations/reconcile/policy.ts';
 import { isRestoredHold } from '../operations/reconcile/request-holds.ts';
 import { collectStackFacts, type StackFacts } from '../operations/reconcile/stack-facts.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../operations/resolve/evaluated-stack.ts';
+import type { FleetSnapshot } from '../operations/source/fleet-reader.ts';
 import { isLockedExclusively } from '../state/leases.ts';
 import type { RestoreRecord } from '../state/records/restore.ts';
 import { listUnfinishedRestores } from '../state/unfinished-restores.ts';
@@ -48,6 +49,7 @@ interface Reconcile {
   readonly trigger: string;
   /** The commit that is reconciled. A newer one may arrive meanwhile, and must not be blamed for its errors. */
   readonly commit: string;
+  readonly snapshot: FleetSnapshot;
   /** The restores that were unfinished before the observation, which may show their partial work. */
   readonly restoring: readonly RestoreRecord[];
 }
@@ -100,6 +102,7 @@ export class StackReconciler {
       name,
       trigger: [...triggers].join(', '),
       commit: snapshot.revision.commit,
+      snapshot,
       restoring: listUnfinishedRestores(deps),
     };
     if (this.#scope.queue.isEarly(name)) return isQuiescedByBackup(ctx, name) ? DONE : this.#healDuringBackoff(run);
@@ -245,14 +248,14 @@ export class StackReconciler {
 
   /** Returns the deploy's error, or null if it succeeded. */
   async #deploy(
-    { name, trigger }: Reconcile,
+    { name, trigger, snapshot }: Reconcile,
     evaluated: EvaluatedStack,
     interrupted: Fault | null,
   ): Promise<Fault | null> {
     const { deps, ctx, revision, reporter, stop, abort } = this.#scope;
     const { deploys, progress } = this.#parts;
     try {
-      const { failures, removed } = await deploys.track(evaluated, (superseded) =>
+      const { failures, removed } = await deploys.track(name, snapshot, (superseded) =>
         deploy({
           ctx,
           stacks: [evaluated],
@@ -262,6 +265,7 @@ export class StackReconciler {
           signal: abort,
           worker: this.#slots,
           superseded: new Map([[name, superseded]]),
+          getNewest: () => revision.snapshot,
           ...(interrupted ? { interruptedHooks: new Map([[name, interrupted]]) } : {}),
           // Use the newest commit even for a rolled back stack, or stacks added since would look like prune candidates.
           outgoing: revision.snapshot ? listOutgoingStacks(deps, revision.snapshot.fleet).pruned : [],

@@ -1,6 +1,6 @@
 // Runs individual hook actions with timeouts and retries, and journals each one. The state machine sets the order.
 import { getErrorMessage } from '../core/fault.ts';
-import type { HookAction } from '../core/hook/action.ts';
+import { type HookAction, isWait } from '../core/hook/action.ts';
 import { type ActionRecord, type ActionResult, actionKey, jobContainerName } from '../core/hook/run-state.ts';
 import { StillRunningError, withDeadline } from './deadline.ts';
 import { computeRetryDelayMs, retryDuringOutage } from './engine-outage.ts';
@@ -25,8 +25,31 @@ export class ActionRunner {
   /** False after a crash, until the replica counts that the sequence had set are applied again. */
   #isReapplied = true;
 
-  constructor(session: HookSession) {
+  readonly #waitsEnded = new AbortController();
+  readonly #workEnded = new AbortController();
+  readonly #supersede: (reason: string) => void;
+
+  /** `supersede` is called when `endWaits` or `interrupt` has cut an action short, before its result is stored. */
+  constructor(session: HookSession, supersede: (reason: string) => void) {
     this.#session = session;
+    this.#supersede = supersede;
+  }
+
+  endWaits(reason: string): void {
+    this.#waitsEnded.abort(new Error(reason));
+  }
+
+  interrupt(reason: string): void {
+    this.endWaits(reason);
+    this.#workEnded.abort(new Error(reason));
+  }
+
+  /** Returns the outcome of an action that a cancellation or `ended` has cut short. */
+  #cancel(ended: AbortSignal, message?: string): ActionOutcome {
+    if (this.#session.signal.aborted) return cancelled(message);
+    const reason = getErrorMessage(ended.reason);
+    this.#supersede(reason);
+    return cancelled(message ?? reason);
   }
 
   /** Runs an action with its retries. A finished action returns its stored result and never runs again. */
@@ -83,11 +106,13 @@ export class ActionRunner {
         mayStillBeRunning(this.#session, action);
       if (isLastAttempt) return this.#finish(action, outcome, log, { attempt, startedAtMs });
       log.note(`(attempt ${attempt} failed: ${outcome.message})`);
-      const isCancelled = await this.#session.deps.clock.sleep(computeRetryDelayMs(attempt), this.#session.signal).then(
+      const signal = AbortSignal.any([this.#session.signal, this.#waitsEnded.signal]);
+      const isCancelled = await this.#session.deps.clock.sleep(computeRetryDelayMs(attempt), signal).then(
         () => false,
         () => true,
       );
-      if (isCancelled) return this.#finish(action, cancelled(), log, { attempt, startedAtMs });
+      if (isCancelled)
+        return this.#finish(action, this.#cancel(this.#waitsEnded.signal), log, { attempt, startedAtMs });
       log.resetSignals();
       attempt++;
     }
@@ -125,13 +150,15 @@ export class ActionRunner {
 
   async #runAttempt(action: HookAction, attempt: number, log: ActionLog): Promise<ActionOutcome> {
     const { ports, clock } = this.#session.deps;
+    const ended = (isWait(action) ? this.#waitsEnded : this.#workEnded).signal;
+    const cancellation = AbortSignal.any([this.#session.signal, ended]);
     try {
       return await withDeadline({
         clock,
         ms: action.timeoutMs,
         // Each stage of stopping a job has its own deadline. This longer one is a backstop for code that ignores them.
         graceMs: 3 * this.#session.limits.killMs,
-        signal: this.#session.signal,
+        signal: cancellation,
         work: async (signal) => {
           if (!this.#isReapplied && dependsOnReplicas(action)) {
             await reapplyCounts(this.#session, action, signal);
@@ -156,7 +183,7 @@ export class ActionRunner {
     } catch (error) {
       if (error instanceof StillRunningError) recordLeftover(this.#session, action, attempt);
       const message = this.#session.deps.redact(getErrorMessage(error));
-      return this.#session.signal.aborted ? cancelled(message) : failed(message);
+      return cancellation.aborted ? this.#cancel(ended, message) : failed(message);
     }
   }
 

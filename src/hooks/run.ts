@@ -29,6 +29,11 @@ export interface HookHandle {
    * arrives or the stack is suspended. Any other phase runs to completion, and the call returns false.
    */
   supersede(reason?: string): boolean;
+  /** Ends any phase as superseded when it waits, now or later: in `sleep` or `wait-healthy`, or before a retry. */
+  endWaits(reason: string): void;
+  /** Like `endWaits`, but also stops the running action. */
+  interrupt(reason: string): void;
+  getRunningAction(): HookAction | null;
   /** Stops any phase after its current action and restores replica counts. */
   cancel(): void;
 }
@@ -72,6 +77,8 @@ export function startHook(deps: HookDeps, input: HookInput): HookHandle {
 
 export interface ResumeOptions {
   readonly signal?: AbortSignal;
+  /** Lets the caller of `resumeHooks` follow each run. It returns the run's result. */
+  readonly supervise?: (handle: HookHandle, state: HookState) => Promise<HookResult>;
   /**
    * Called for an unfinished sequence after replica counts are restored. The sequence continues if this is omitted or
    * returns null.
@@ -92,7 +99,14 @@ export interface StopDecision {
 export function resumeHook(deps: HookDeps, state: HookState, options: ResumeOptions = {}): HookHandle {
   const session = new HookSession(deps, state, options.signal ?? new AbortController().signal);
   if (state.ended && state.ended.outcome !== 'restoreFailed')
-    return { result: Promise.resolve(toHookResult(state)), supersede: () => false, cancel() {} };
+    return {
+      result: Promise.resolve(toHookResult(state)),
+      supersede: () => false,
+      endWaits() {},
+      interrupt() {},
+      getRunningAction: () => null,
+      cancel() {},
+    };
   return createHandle(session, async (machine, runner) => {
     session.update({ resumes: state.resumes + 1, ended: null });
     session.save();
@@ -128,7 +142,9 @@ export async function resumeHooks(
     [...byStack.values()].map(async (states) => {
       for (const state of states) {
         const deps = await loadDeps(state);
-        if (deps) results.push(await resumeHook(deps, state, options).result);
+        if (!deps) continue;
+        const handle = resumeHook(deps, state, options);
+        results.push(await (options.supervise?.(handle, state) ?? handle.result));
       }
     }),
   );
@@ -147,7 +163,7 @@ function createHandle(
     session.trySave();
     sendEvent?.(as === 'cancelled' ? 'CANCEL' : 'SUPERSEDE');
   };
-  const runner = new ActionRunner(session);
+  const runner = new ActionRunner(session, (reason) => stop('superseded', reason));
   const result = work(
     () =>
       runMachine(session, runner, (send) => {
@@ -162,6 +178,9 @@ function createHandle(
       stop('superseded', reason);
       return true;
     },
+    endWaits: (reason) => runner.endWaits(reason),
+    interrupt: (reason) => runner.interrupt(reason),
+    getRunningAction: () => session.actions.get(session.state.current?.id ?? '') ?? null,
     cancel: () => stop('cancelled'),
   };
 }

@@ -4,7 +4,7 @@ import { Controller } from '../../src/controller/controller.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 export const hooksIn = (...phases: string[]) => phases.map((phase) => `  ${phase}: [{ job: say }]\n`).join('');
-export const job = (script: string, more = 'service: web\n') =>
+export const job = (script: string, more = 'service: side\n') =>
   `apiVersion: windlass/v1\nkind: Job\n${more}script: ${JSON.stringify(script)}\n`;
 
 export function shop({ version = 1, web = '', services = '', hooks = '', settings = '', work = job('true') } = {}) {

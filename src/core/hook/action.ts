@@ -69,6 +69,9 @@ export const ACTION_KINDS = [
   'sleep',
 ] as const satisfies readonly ActionKind[];
 
+/** Whether the action changes nothing while it runs, so that it may end at any moment. */
+export const isWait = ({ kind }: HookAction): boolean => kind === 'sleep' || kind === 'wait-healthy';
+
 /** Lists all actions depth-first, including those in the branches of an `if`. */
 export function flattenActions(actions: readonly HookAction[]): readonly HookAction[] {
   return actions.flatMap((action) =>

@@ -42,20 +42,22 @@ export function computeStalled(facts: StatusFacts, { stalled, ready }: RuleResul
 
 const HEALTH_REASONS: ReadonlySet<Reason> = new Set(['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout']);
 
+export function describeHealth(
+  { state, detail }: NonNullable<StatusFacts['health']>,
+  failure: Reason = 'Unhealthy',
+): ConditionValue {
+  if (state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
+  if (state === 'failed') return { status: 'False', reason: failure, message: detail };
+  return { status: 'Unknown', reason: 'Progressing', message: detail };
+}
+
 export function computeHealthy(
   { outcome, health, appliedRevision }: StatusFacts,
   { ready }: RuleResult,
 ): ConditionValue {
   if (outcome.kind === 'unknown') return { status: 'Unknown', reason: ready.reason, message: ready.message };
   if (outcome.kind === 'stopped') return { status: 'False', reason: 'Stopped', message: ready.message };
-  if (health?.state === 'healthy') return { status: 'True', reason: 'Settled', message: '' };
-  if (health?.state === 'failed')
-    return {
-      status: 'False',
-      reason: HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy',
-      message: health.detail,
-    };
-  if (health?.state === 'waiting') return { status: 'Unknown', reason: 'Progressing', message: health.detail };
+  if (health) return describeHealth(health, HEALTH_REASONS.has(ready.reason) ? ready.reason : 'Unhealthy');
   // The deploy's settle step has already checked the health.
   if (outcome.kind === 'deployed' || outcome.kind === 'healed')
     return { status: 'True', reason: 'Settled', message: '' };

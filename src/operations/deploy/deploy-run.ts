@@ -7,6 +7,7 @@ import type { StepContext } from '../../engine/step.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { DeployScheduler } from './scheduler.ts';
 
 /** The payload of a plan target. It is plain JSON, so that a plan can be stored and printed. */
@@ -34,6 +35,8 @@ export interface DeployRun {
   readonly worker: { acquire(signal: AbortSignal): Promise<() => void> } | null;
   /** For each stack, a signal that aborts when a newer revision supersedes this deploy. */
   readonly superseded?: ReadonlyMap<string, AbortSignal>;
+  /** Returns the controller's newest commit. Only the controller's deploys have it. */
+  readonly getNewest?: () => FleetSnapshot | null;
   /**
    * For each stack, the error of a hook of this deploy that a crash interrupted. The deploy fails with it before
    * changing anything.
@@ -50,10 +53,6 @@ export interface DeployRun {
   /** Adds a finished hook phase, successful or not, to the run's record. */
   recordHook(stack: string, hook: HookRecord): void;
 }
-
-/** The error of a run that was superseded by a newer revision or stopped by the operator. */
-export const createSupersededFault = (message = 'superseded by a newer revision'): Fault =>
-  new Fault('CANCELLED', message, { data: { outcome: 'superseded' } });
 
 const evaluationKey = planKey<EvaluatedStack>('evaluated');
 

@@ -1,5 +1,6 @@
 // Deploys one or more stacks: makes the running state match the desired state, without touching their data.
 
+import { createSupersededFault } from '../../core/async/superseded.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { findUnfinishedChange, listOwedPhases } from '../../core/hook/owed-phases.ts';
 import { readAppliedImages } from '../../core/images/pins.ts';
@@ -24,7 +25,7 @@ import { uninstall } from '../lifecycle/uninstall.ts';
 import { findHandovers } from '../reconcile/handover.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
 import { planDeploy } from './deploy-plan.ts';
-import { createSupersededFault, type DeployRun } from './deploy-run.ts';
+import type { DeployRun } from './deploy-run.ts';
 import { revertProjectFiles } from './revert-files.ts';
 import { DeployScheduler } from './scheduler.ts';
 import { buildAppliedRecord } from './steps/record.ts';
@@ -50,6 +51,7 @@ export interface DeployOptions {
   readonly dryRun?: boolean;
   readonly worker?: DeployRun['worker'];
   readonly superseded?: DeployRun['superseded'];
+  readonly getNewest?: DeployRun['getNewest'];
   readonly interruptedHooks?: DeployRun['interruptedHooks'];
   /** The stacks to be pruned. One whose port or name is taken over is uninstalled just before its successor starts. */
   readonly outgoing?: readonly Applied[];
@@ -97,6 +99,7 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
     scheduler: new DeployScheduler(deps.settings.concurrency),
     worker: options.worker ?? null,
     ...(options.superseded ? { superseded: options.superseded } : {}),
+    ...(options.getNewest ? { getNewest: options.getNewest } : {}),
     ...(options.interruptedHooks ? { interruptedHooks: options.interruptedHooks } : {}),
     async uninstallPredecessors(evaluated, step) {
       // Several stacks may take over from the same one, which must be uninstalled only once.

@@ -57,6 +57,5 @@ export async function previewRollback(
 /** Previews the hooks as if the rollback were already recorded. */
 function previewRollbackHooks(evaluated: EvaluatedStack, from: FleetSnapshot): readonly HookPreview[] {
   const { commit } = from.revision;
-  const { sourceDigest } = from.fleet.stacks.get(evaluated.name) ?? evaluated.stack;
-  return previewHooks({ ...evaluated, rolledBackFrom: { revision: commit, sourceDigest, reason: 'manual rollback' } });
+  return previewHooks({ ...evaluated, rolledBackFrom: { revision: commit, reason: 'manual rollback' } });
 }

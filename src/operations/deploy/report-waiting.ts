@@ -1,5 +1,6 @@
 // Shows why a deploy is waiting. A task that Swarm cannot place may wait for the whole timeout, and the status is
 // otherwise only updated when the deploy ends.
+import type { Condition } from '../../core/status/condition.ts';
 import type { HealthProblem } from '../../core/status/health.ts';
 import type { Dependencies } from '../dependencies.ts';
 
@@ -20,10 +21,35 @@ export function createWaitReporter(
       if (!noted.has(line)) note(line);
       noted.add(line);
     }
-    const conditions = store.conditions(stack);
-    store.putConditions(
-      stack,
-      conditions.map((condition) => (condition.reason === 'Progressing' ? { ...condition, message } : condition)),
-    );
+    showMessage(store, stack, message, ({ reason }) => reason === 'Progressing');
   };
+}
+
+/** Returns a function that says why a newer commit waits, and how to end that if the job hangs. */
+export function createJobReporter(
+  { store }: Dependencies,
+  stack: string,
+  note: (line: string) => void,
+): (job: string, remedy: string) => void {
+  let shown = '';
+  return (job, remedy) => {
+    const message = `a newer commit waits for ${job}, which may be changing data; if it hangs, ${remedy}`;
+    if (message === shown) return;
+    shown = message;
+    note(message);
+    showMessage(store, stack, message, ({ type, reason }) => type === 'Reconciling' || reason === 'Progressing');
+  };
+}
+
+function showMessage(
+  store: Dependencies['store'],
+  stack: string,
+  message: string,
+  isSelected: (condition: Condition) => boolean,
+): void {
+  const conditions = store.conditions(stack);
+  store.putConditions(
+    stack,
+    conditions.map((condition) => (isSelected(condition) ? { ...condition, message } : condition)),
+  );
 }

@@ -2,10 +2,11 @@
 import { ENGINE_UNAVAILABLE_CODES } from '../../core/engine-availability.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isPrePhase } from '../../core/hook/phase.ts';
-import { type HookState, runKey } from '../../core/hook/run-state.ts';
+import { type HookRun, type HookState, runKey } from '../../core/hook/run-state.ts';
+import type { Attempt } from '../../core/state/applied.ts';
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
-import { resumeHooks, type StopDecision } from '../../hooks/run.ts';
+import { type HookHandle, resumeHooks, type StopDecision } from '../../hooks/run.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
@@ -18,7 +19,14 @@ import { digestPhase } from './hooks-digest.ts';
 import { type HookSubject, loadStackAtRevision } from './load-revision.ts';
 import { appendToLatestRun, clearHookRun, emitCountChanges, isInHistory, toHookRecord } from './run-history.ts';
 import type { PhaseOptions } from './run-phase.ts';
-import { canBeSuperseded, isSuperseded, isSuspended, NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
+import {
+  canBeSuperseded,
+  isSuperseded,
+  isSuspended,
+  NEWER_REVISION_MESSAGE,
+  SUSPENDED_MESSAGE,
+  supervisePhase,
+} from './supersede.ts';
 
 /** The result of a hook run that was resumed after a crash. */
 export interface ResumedHookRun extends HookResult {
@@ -65,6 +73,17 @@ export async function resumeInterruptedHooks(
       ? { ending: 'superseded', message: NEWER_REVISION_MESSAGE }
       : null;
   };
+  const supervise = (handle: HookHandle, { run }: HookState): Promise<HookResult> => {
+    const stack = declared.get(runKey(run))?.stack;
+    // Only a deploy's attempt remembers a post phase that was cut short.
+    if (!stack || run.operation === 'restore' || !isRunOf(deps.store.attempt(run.stack), run)) return handle.result;
+    return supervisePhase(ctx, handle, {
+      stack,
+      phase: run.phase,
+      isSuperseded: async () => isSuperseded(ctx, stack, await newest()),
+      findFix: () => (run.operation === 'rollback' ? null : newest()),
+    });
+  };
   const results = await resumeHooks(
     { ...journal, all: () => unfinished },
     async (state) => {
@@ -84,7 +103,7 @@ export async function resumeInterruptedHooks(
         return createRestoreOnlyDeps(ctx, state, options.note);
       }
     },
-    { signal: options.signal, decide },
+    { signal: options.signal, decide, supervise },
   );
   // A run that is only retrying its restore has already reported its failure.
   const alreadyReported = new Set(
@@ -128,13 +147,16 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
 const isTransient = (error: unknown): boolean =>
   error instanceof Fault ? TRANSIENT_CODES.has(error.code) : !(error instanceof InvalidStack);
 
+const isRunOf = (attempt: Attempt | null, run: HookRun): boolean =>
+  attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation;
+
 /** Records a resumed phase on its attempt, as completed or as the last fault. Manual runs do not affect the attempt. */
 function recordResumedRun(ctx: OperationContext, result: HookResult, subject: HookSubject | undefined): void {
   const { store, state } = ctx.deps;
   const { run, revision } = result.state;
   const attempt = store.attempt(run.stack);
   if (run.operation === 'uninstall' && !result.fault) trackUninstallPhases(state, run.stack).add(run.phase);
-  if (attempt?.digest === run.digest && getAttemptOperation(attempt) === run.operation)
+  if (attempt && isRunOf(attempt, run))
     store.putAttempt(
       result.fault
         ? { ...attempt, lastFault: { code: result.fault.code, message: result.fault.message } }

@@ -5,7 +5,6 @@ import { type NonDeployOperation, selectOperationPhases } from '../../core/hook/
 import type { HookRecord } from '../../core/status/event.ts';
 import type { HookResult } from '../../hooks/result.ts';
 import { startHook } from '../../hooks/run.ts';
-import { bindToCurrentLeases } from '../../state/lease-scope.ts';
 import type { OperationContext } from '../context.ts';
 import { hideDeployedSecrets } from '../resolve/deployed-secrets.ts';
 import { getStacksDir } from '../stack-paths.ts';
@@ -14,12 +13,12 @@ import { renderPhaseActions } from './due-phases.ts';
 import { createHookDeps } from './hook-dependencies.ts';
 import type { HookSubject } from './load-revision.ts';
 import { clearHookRun, emitCountChanges, toHookRecord } from './run-history.ts';
-import { NEWER_REVISION_MESSAGE, SUSPENDED_MESSAGE } from './supersede.ts';
+import { SUSPENDED_MESSAGE, type Supervision, supervisePhase } from './supersede.ts';
 
 export interface PhaseOptions {
   readonly signal: AbortSignal;
-  /** Aborts when a newer revision supersedes this one. A pre phase then stops after its current action. */
-  readonly superseded?: AbortSignal;
+  /** For a deploy that a newer revision may supersede. */
+  readonly supervision?: Omit<Supervision, 'stack' | 'phase'> | undefined;
   /** Checked after each action. A pre phase stops if the stack has been suspended. */
   readonly isSuspended?: () => boolean;
   readonly note?: (line: string) => void;
@@ -55,16 +54,12 @@ export async function runPhase(
     signal: options.signal,
   });
   stopIfSuspended();
-  const supersede = bindToCurrentLeases(() => void handle.supersede(NEWER_REVISION_MESSAGE));
-  options.superseded?.addEventListener('abort', supersede, { once: true });
-  if (options.superseded?.aborted) supersede();
-  try {
-    const result = await handle.result;
-    emitCountChanges(ctx, result.state);
-    return result;
-  } finally {
-    options.superseded?.removeEventListener('abort', supersede);
-  }
+  const { supervision } = options;
+  const result = await (supervision
+    ? supervisePhase(ctx, handle, { ...supervision, stack, phase: identity.phase })
+    : handle.result);
+  emitCountChanges(ctx, result.state);
+  return result;
 }
 
 /**

@@ -93,10 +93,9 @@ export class EffectiveRevisions {
           rollback: rollback.images,
         });
         if (rolledBack?.kind !== 'evaluated') return rolledBack ?? evaluation;
-        const { sourceDigest } = evaluation.stack;
         return {
           ...rolledBack,
-          rolledBackFrom: { revision: snapshot.revision.commit, sourceDigest, reason: rollback.reason },
+          rolledBackFrom: { revision: snapshot.revision.commit, reason: rollback.reason },
         };
       }),
     ]);

@@ -9,7 +9,7 @@ import { listOwnPhases } from '../../core/hook/select-phases.ts';
 import { findPinnedImage } from '../../core/images/pins.ts';
 import { isSameDefinition } from '../../core/render/desired-digest.ts';
 import type { Attempt } from '../../core/state/applied.ts';
-import type { DesiredService } from '../../core/state/desired.ts';
+import type { Desired, DesiredService } from '../../core/state/desired.ts';
 import type { OperationContext } from '../context.ts';
 import { renderPhaseActions } from '../hooks/due-phases.ts';
 import { isAttemptOf } from '../images/stack-images.ts';
@@ -72,7 +72,7 @@ export function planHealsAfterFailure(
         (after) =>
           after.name === before.name &&
           isSameDefinition(before, after) &&
-          describeSwarmSpec(applied, before) === describeSwarmSpec(failed, after) &&
+          isSameSwarmSpec(applied.resolved.desired, failed.resolved.desired, after.name) &&
           !failed.images.updates[after.name],
       ) ?? false;
     const changed = hasRunHooks ? applied.resolved.desired.services.filter((service) => !isUnchanged(service)) : [];
@@ -89,8 +89,11 @@ export function planHealsAfterFailure(
 }
 
 /** Unlike the definition, the spec of a Swarm service covers its replicas, configs and secrets. */
-const describeSwarmSpec = ({ resolved }: EvaluatedStack, { name }: DesiredService): string =>
-  JSON.stringify(resolved.desired.swarm?.services.find(({ key }) => key === name) ?? null);
+export function isSameSwarmSpec(before: Desired, after: Desired, name: string): boolean {
+  const describe = ({ swarm }: Desired): string =>
+    JSON.stringify(swarm?.services.find(({ key }) => key === name) ?? null);
+  return describe(before) === describe(after);
+}
 
 /** Pre hooks other than backups may have changed data that the old version of a service must not see. */
 function mayHaveRunPreHooks(attempt: Attempt, failed: EvaluatedStack | null): boolean {

@@ -27,7 +27,7 @@ export interface EvaluatedStack {
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
-  readonly rolledBackFrom: { readonly revision: string; readonly sourceDigest: string; readonly reason: string } | null;
+  readonly rolledBackFrom: { readonly revision: string; readonly reason: string } | null;
 }
 
 export type StackEvaluation =

@@ -8,8 +8,17 @@ import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { Health, HealthProblem } from '../../core/status/health.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 
+/** A commit that arrives during a deploy, and ends its waits. */
+export interface NewerCommit {
+  /** Aborts once there is one. */
+  readonly signal: AbortSignal;
+  /** Whether it corrects this running one-shot. Otherwise that must finish first, and the status says so. */
+  endsOneShot(service: string, container: string): Promise<boolean>;
+}
+
 export interface RunContext {
   readonly signal: AbortSignal;
+  readonly newer?: NewerCommit | undefined;
   note(line: string): void;
 }
 

@@ -1,4 +1,6 @@
 // The deploy step that changes the engine. It is satisfied when the stack's diff is empty.
+
+import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listReloadMounts } from '../../../core/diff/mounts.ts';
 import { listJoinedContainers } from '../../../core/diff/shared-mounts.ts';
@@ -9,6 +11,7 @@ import type { Step } from '../../../engine/step.ts';
 import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
+import { trackNewerCommit } from '../newer-commit.ts';
 
 /**
  * One repair may reveal another, as when a started container lacks an alias. Needing more rounds means that something
@@ -79,7 +82,9 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
       };
     },
     async execute(ctx, { payload }) {
-      const release = await run.worker?.acquire(ctx.signal);
+      const release = await runUntilSuperseded(ctx.signal, run.superseded?.get(payload.stack), (signal) =>
+        run.worker?.acquire(signal),
+      );
       try {
         let hasSuccessor = false;
         for (let round = 1; ; round++) {
@@ -96,7 +101,12 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             if (attempt) store.putAttempt(withChangedContainers(attempt));
             warnAboutDetachedVolumes(run, evaluated, ctx);
           }
-          await run.ctx.runtimeFor(evaluated.stack).apply({ ...evaluated, diff: { ...evaluated.diff, changes } }, ctx);
+          await run.ctx
+            .runtimeFor(evaluated.stack)
+            .apply(
+              { ...evaluated, diff: { ...evaluated.diff, changes } },
+              { ...ctx, newer: trackNewerCommit(run, evaluated, ctx) },
+            );
           hasSuccessor = round === 1 && run.scheduler.hasSuccessor(payload.stack);
           // What follows only verifies the result and makes small repairs, so the next stack can start.
           run.scheduler.releaseWorker(payload.stack);

@@ -1,6 +1,8 @@
 // Creates the steps of a deploy, in order.
 import type { Step } from '../../../engine/step.ts';
 import type { DeployRun, DeployTarget } from '../deploy-run.ts';
+import { abortWhenSuperseded } from '../newer-commit.ts';
+import { watchServices } from '../watch-services.ts';
 import { converge } from './converge.ts';
 import { buildImages, pullImages } from './images.ts';
 import { materialize } from './materialize.ts';
@@ -21,13 +23,13 @@ export function deploySteps(run: DeployRun): readonly Step<DeployTarget>[] {
   return [
     createFinishHooksStep(run),
     mintSecrets(run),
-    pullImages(run),
+    watchServices(run, abortWhenSuperseded(run, pullImages(run))),
     materialize(run),
-    buildImages(run),
-    createHooksStep(run, 'before'),
-    converge(run, convergeMs),
-    settle(run, getTimeout),
-    createHooksStep(run, 'after'),
+    watchServices(run, abortWhenSuperseded(run, buildImages(run))),
+    watchServices(run, createHooksStep(run, 'before')),
+    watchServices(run, converge(run, convergeMs)),
+    watchServices(run, settle(run, getTimeout)),
+    watchServices(run, createHooksStep(run, 'after')),
     record(run),
   ];
 }

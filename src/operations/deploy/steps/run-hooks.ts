@@ -9,10 +9,13 @@ import { digestPhase } from '../../hooks/hooks-digest.ts';
 import { getUnreportedFault, resumeInterruptedHooks } from '../../hooks/resume-interrupted.ts';
 import { clearHookRun, summarizeRun, toHookRecord } from '../../hooks/run-history.ts';
 import { runPhase } from '../../hooks/run-phase.ts';
-import { isSuspended } from '../../hooks/supersede.ts';
+import { isSuspended, type Supervision } from '../../hooks/supersede.ts';
 import { describeUnfinishedWork } from '../../hooks/unfinished-work.ts';
 import { unquiesceStack } from '../../lifecycle/quiesce.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import { findPossibleFix } from '../newer-commit.ts';
+import { createJobReporter } from '../report-waiting.ts';
 
 /** Creates the step that runs hooks before converge or after settle. Each phase is recorded before the next starts. */
 export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<DeployTarget> {
@@ -53,7 +56,7 @@ export function createHooksStep(run: DeployRun, when: 'before' | 'after'): Step<
           { operation: getAttemptOperation(attempt), phase, attempt: attempt.count },
           {
             signal: ctx.signal,
-            ...getSupersededOption(run, name),
+            supervision: describeSupervision(run, evaluated, ctx.note),
             // Suspension does not stop a restore, because the operator requested it explicitly.
             isSuspended: () => attempt.operation !== 'restore' && isSuspended(run.ctx, evaluated.stack),
             note: ctx.note,
@@ -114,7 +117,18 @@ export function createFinishHooksStep(run: DeployRun): Step<DeployTarget> {
   };
 }
 
-function getSupersededOption(run: DeployRun, name: string): { superseded?: AbortSignal } {
-  const superseded = run.superseded?.get(name);
-  return superseded ? { superseded } : {};
+function describeSupervision(
+  run: DeployRun,
+  evaluated: EvaluatedStack,
+  note: (line: string) => void,
+): Omit<Supervision, 'stack' | 'phase'> | undefined {
+  const superseded = run.superseded?.get(evaluated.name);
+  if (!superseded) return undefined;
+  const reportJob = createJobReporter(run.deps, evaluated.name, note);
+  return {
+    isSuperseded: () => superseded.aborted,
+    findFix: () => findPossibleFix(run, evaluated),
+    onBlocked: ({ name }) =>
+      reportJob(`the hook action ${JSON.stringify(name)}`, 'push a change to its command, or stop its container'),
+  };
 }

@@ -1,19 +1,14 @@
 // The deploy step that waits until the stack has stayed healthy for the settle period. A successful `up` does not prove
 // that.
 
+import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault } from '../../../core/fault.ts';
 import type { Health, HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { StackRuntime } from '../../runtime/stack-runtime.ts';
-import {
-  createSupersededFault,
-  type DeployRun,
-  type DeployTarget,
-  getEvaluation,
-  refreshHealth,
-} from '../deploy-run.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
 /** The converge step ends with an observation. Up to this age, it serves as the first sample. */

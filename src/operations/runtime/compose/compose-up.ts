@@ -7,6 +7,7 @@ import { startsContainer } from '../../../core/diff/stages.ts';
 import type { ConvergeRun } from './converge-run.ts';
 import { needsComposeScaleDown, removeContainers } from './removals.ts';
 import { drainContainers, retireContainers } from './retire.ts';
+import { upUntilSuperseded } from './supersede-up.ts';
 import { applyOwners, listPendingOwners } from './volume-owners.ts';
 
 /** Makes the changes that need Compose, and returns the starts, restarts and signals that are left. */
@@ -47,7 +48,7 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
       await engine.stopServices({ ...up, services: [change.service] });
     else if (change.id) await engine.stop(change.id, run.signal);
   }
-  await runComposeUp(run, services, forced, (input) => engine.up({ ...up, ...input }));
+  await runComposeUp(run, services, forced, (input) => upUntilSuperseded(run, { ...up, ...input }));
   return changes.filter(
     (change) => !dependents.includes(change) && !(change.repair === 'start' && services.has(change.service)),
   );

@@ -1,4 +1,6 @@
 // The state that the parts of one converge share.
+
+import { runUntilSuperseded } from '../../../core/async/superseded.ts';
 import type { Change } from '../../../core/diff/change.ts';
 import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { listRecreatedNetworks } from '../../../core/diff/rollouts.ts';
@@ -21,6 +23,7 @@ export class ConvergeRun {
   readonly recreatedNetworks: ReadonlySet<string>;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  readonly newer: RunContext['newer'];
   readonly note: RunContext['note'];
   readonly #observer: EngineObserver;
 
@@ -33,6 +36,7 @@ export class ConvergeRun {
     this.recreatedNetworks = listRecreatedNetworks({ desired: this.desired, index: evaluated.index });
     this.timeoutMs = evaluated.stack.timeoutMs ?? deps.settings.timeoutMs;
     this.signal = ctx.signal;
+    this.newer = ctx.newer;
     this.note = (line) => ctx.note(line);
     this.#observer = observer;
   }
@@ -53,11 +57,20 @@ export class ConvergeRun {
     this.note(formatActivity(change));
   }
 
+  /** Throws as soon as a newer commit supersedes the deploy. */
+  sleep(ms: number): Promise<void> {
+    return runUntilSuperseded(this.signal, this.newer?.signal, (signal) => this.deps.clock.sleep(ms, signal));
+  }
+
   /** Reads the service's current containers from the engine. */
   async observeService(name: string): Promise<readonly ObservedContainer[]> {
+    return (await this.observeContainers()).filter(({ service }) => service === name);
+  }
+
+  async observeContainers(): Promise<readonly ObservedContainer[]> {
     const { project } = this.desired;
     const containers = listProjectContainers(await this.#observer.observe([project]), project);
-    return containers.filter(({ service, configHash }) => service === name && configHash !== '');
+    return containers.filter(({ configHash }) => configHash !== '');
   }
 
   /** The input of an `up` that recreates nothing. Compose's own comparison is never used: upgrades change its hashes. */

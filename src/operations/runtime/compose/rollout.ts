@@ -40,7 +40,7 @@ export async function rollOut(run: ConvergeRun, name: string, config: UpdateConf
     run.note(`removing ${batch.map((container) => container.name).join(', ')}`);
     await retireContainers(run, batch);
     if (!startsFirst) await rollout.launch(old.length, replicas - old.length, false);
-    if (old.length > 0 && config.delayMs > 0) await run.deps.clock.sleep(config.delayMs, run.signal);
+    if (old.length > 0 && config.delayMs > 0) await run.sleep(config.delayMs);
   }
 }
 

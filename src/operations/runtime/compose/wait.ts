@@ -1,4 +1,7 @@
-// Waits for containers between the stages of a converge. The deploy step's deadline limits all waits together.
+// Waits for containers between the stages of a converge. The deploy step's deadline limits all waits together,
+// and a newer commit ends them.
+
+import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
 import { readLogTail } from '../log-tail.ts';
@@ -30,9 +33,20 @@ export async function waitUntilCompleted(run: ConvergeRun, service: string): Pro
       throw new Fault('ONE_SHOT_FAILED', `service ${service} was removed before it completed`, { data: { service } });
     const failed = containers.find((container) => hasExited(container) && container.exitCode !== 0);
     if (failed) throw await createContainerFault(run, 'ONE_SHOT_FAILED', failed, `exited with code ${failed.exitCode}`);
-    if (containers.every(hasExited)) return;
+    const running = containers.find((container) => !hasExited(container));
+    if (!running) return;
+    if (run.newer?.signal.aborted && !(await mustFinish(run, running))) throw createSupersededFault();
     await run.deps.clock.sleep(POLL_MS, run.signal);
   }
+}
+
+/** Whether a newer commit has to wait for this one-shot. One that is restarted after each failure would never end. */
+export async function mustFinish(
+  run: ConvergeRun,
+  { service, name, state, detail }: ObservedContainer,
+): Promise<boolean> {
+  if (state !== 'running' || (detail?.restartCount ?? 0) > 0) return false;
+  return !(await run.newer?.endsOneShot(service, name));
 }
 
 export async function waitUntilHealthy(run: ConvergeRun, service: string): Promise<void> {
@@ -40,7 +54,7 @@ export async function waitUntilHealthy(run: ConvergeRun, service: string): Promi
     const containers = await run.observeService(service);
     for (const container of containers) await assertNotFailed(run, container);
     if (containers.every(isReady)) return;
-    await run.deps.clock.sleep(POLL_MS, run.signal);
+    await run.sleep(POLL_MS);
   }
 }
 
@@ -72,7 +86,7 @@ export async function waitUntilStable(
       throw await createContainerFault(run, 'SERVICE_UNHEALTHY', starting, 'did not become healthy in time');
     readySinceMs = starting ? null : (readySinceMs ?? nowMs);
     if (readySinceMs !== null && nowMs - readySinceMs >= monitorMs) return;
-    await clock.sleep(POLL_MS, run.signal);
+    await run.sleep(POLL_MS);
   }
 }
 

@@ -1,0 +1,70 @@
+// Tells whether a newer commit corrects a job that is still running, or only follows it. A migration that is merely
+// slow must finish, but one that hangs must not hold up its own fix. A new image is what an ordinary update brings, so it
+// does not count.
+import { flattenActions, type HookAction } from '../hook/action.ts';
+import { basename } from '../spec/repository-path.ts';
+import type { Desired, DesiredService } from '../state/desired.ts';
+import type { TreeEntry } from '../state/listing.ts';
+import { listDependencies } from './stages.ts';
+
+interface Files {
+  readonly files: readonly TreeEntry[];
+}
+
+/** The fields that follow the image, the build's inputs or the mounted files. */
+const VERSION_FIELD = /^(?:image$|build\.|labels\.dev\.windlass\.)/;
+
+const describeService = ({ fields, oneShot }: DesiredService): string =>
+  JSON.stringify([oneShot, Object.entries(fields).filter(([path]) => !VERSION_FIELD.test(path))]);
+
+/** A one-shot may hang because of a service that it depends on, so a change to those counts too. */
+export function isOneShotFixed(
+  name: string,
+  before: Files & { readonly desired: Desired },
+  after: Files & { readonly desired: Desired },
+): boolean {
+  return listDependencies(before.desired, name).some((service) => {
+    const newer = after.desired.services.find((candidate) => candidate.name === service.name);
+    if (!newer || describeService(newer) !== describeService(service)) return true;
+    const command = Object.entries(service.fields).filter(([path]) => /^(?:command|entrypoint)\b/.test(path));
+    return (
+      service.name === name &&
+      isScriptEdited(
+        command.map(([, word]) => word),
+        before,
+        after,
+      )
+    );
+  });
+}
+
+/** `after.actions` are those of the same phase in the newer commit. */
+export function isActionFixed(
+  action: HookAction,
+  before: Files,
+  after: Files & { readonly actions: readonly HookAction[] },
+): boolean {
+  const work = describeWork(action);
+  if (work === null) return false;
+  const isKept = flattenActions(after.actions).some(
+    (newer) => JSON.stringify(describeWork(newer)) === JSON.stringify(work),
+  );
+  return !isKept || isScriptEdited(work.command, before, after);
+}
+
+/** Returns what the action runs, or null if it runs nothing that the user wrote. */
+function describeWork(action: HookAction): { readonly command: readonly string[]; readonly input: unknown } | null {
+  const work = action.kind === 'job' ? action.job : action;
+  if ('call' in work) return { command: [], input: work.call };
+  if (!('command' in work)) return null;
+  const entrypoint = 'entrypoint' in work ? work.entrypoint : null;
+  return { command: [...(entrypoint ?? []), ...(work.command ?? [])], input: [work.service, work.environment] };
+}
+
+/** Whether a file that the command names was changed or deleted. */
+function isScriptEdited(command: readonly string[], before: Files, after: Files): boolean {
+  const names = new Set(command.flatMap((word) => word.split(/[\s/;&|<>()='"]+/)));
+  return before.files.some(
+    ({ path, oid }) => names.has(basename(path)) && !after.files.some((file) => file.path === path && file.oid === oid),
+  );
+}

@@ -1,0 +1,50 @@
+// What a running deploy does about a newer commit: it ends its waits, but lets a migration finish unless that is fixed.
+
+import { runUntilSuperseded } from '../../core/async/superseded.ts';
+import { isOneShotFixed } from '../../core/diff/job-fixes.ts';
+import type { Step } from '../../engine/step.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { NewerCommit, RunContext } from '../runtime/stack-runtime.ts';
+import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import type { DeployRun, DeployTarget } from './deploy-run.ts';
+import { createJobReporter } from './report-waiting.ts';
+
+/** For a step that changes no container, and so may end at any moment. */
+export const abortWhenSuperseded = (run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> => ({
+  ...step,
+  execute: (ctx, target) =>
+    runUntilSuperseded(ctx.signal, run.superseded?.get(target.id), (signal) =>
+      step.execute({ ...ctx, signal }, target),
+    ),
+});
+
+/** Returns the commit that may fix a running job. A rollback's jobs come from an older one, so any would seem to. */
+export const findPossibleFix = (run: DeployRun, { rolledBackFrom }: EvaluatedStack): FleetSnapshot | null =>
+  rolledBackFrom ? null : (run.getNewest?.() ?? null);
+
+/** Returns undefined for a deploy that nothing supersedes. */
+export function trackNewerCommit(run: DeployRun, evaluated: EvaluatedStack, ctx: RunContext): NewerCommit | undefined {
+  const signal = run.superseded?.get(evaluated.name);
+  if (!signal) return undefined;
+  const reportJob = createJobReporter(run.deps, evaluated.name, (line) => ctx.note(line));
+  const checked = new Map<string, FleetSnapshot>();
+  return {
+    signal,
+    async endsOneShot(service, container) {
+      const snapshot = findPossibleFix(run, evaluated);
+      const stack = snapshot?.fleet.stacks.get(evaluated.name);
+      if (snapshot && stack && checked.get(service) !== snapshot) {
+        checked.set(service, snapshot);
+        // A commit that cannot be resolved fixes nothing. Its own reconcile reports why.
+        const resolved = await run.ctx
+          .forStack(evaluated.stack)
+          .resolver.resolve(stack, snapshot, ctx.signal)
+          .catch(() => null);
+        const before = { desired: evaluated.resolved.desired, files: evaluated.stack.files };
+        if (resolved && isOneShotFixed(service, before, { desired: resolved.desired, files: stack.files })) return true;
+      }
+      reportJob(`service ${service}`, `push a change to its command or run \`docker stop ${container}\``);
+      return false;
+    },
+  };
+}

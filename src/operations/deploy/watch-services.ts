@@ -1,0 +1,142 @@
+// Keeps a stack's health current during a long step of the controller's deploy, and heals the services that the deploy
+// leaves alone. The controller cannot do that itself, because the deploy holds the stack's lease.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { findAppliedRole } from '../../core/diff/one-shots.ts';
+import { listRecreatedNetworks } from '../../core/diff/rollouts.ts';
+import { asFault } from '../../core/fault.ts';
+import { flattenActions, isWait } from '../../core/hook/action.ts';
+import type { HookState } from '../../core/hook/run-state.ts';
+import { formatChange } from '../../core/plan/format.ts';
+import { describeHealth } from '../../core/status/derived-conditions.ts';
+import { truncateMessage } from '../../core/status/format-condition.ts';
+import { nextHealMs, recentHeals } from '../../core/status/heal-backoff.ts';
+import { summarizeHealth } from '../../core/status/health.ts';
+import { listStopTimes } from '../../core/status/stop-grace.ts';
+import type { Step, StepContext } from '../../engine/step.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import { listQuiescedStacks } from '../guards/quiesce-records.ts';
+import { isSuspended } from '../hooks/supersede.ts';
+import { isSameSwarmSpec, planPartialHeal } from '../reconcile/partial-heal.ts';
+import { readHealTimes } from '../reconcile/update-status.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { type DeployRun, type DeployTarget, getEvaluation } from './deploy-run.ts';
+
+/** Most steps end sooner, and so cost no further engine call. */
+const INTERVAL_MS = 2_000;
+
+export function watchServices(run: DeployRun, step: Step<DeployTarget>): Step<DeployTarget> {
+  if (!run.getNewest) return step;
+  return {
+    ...step,
+    async execute(ctx, target) {
+      const ended = new AbortController();
+      const watching = run.stacks.get(target.id)?.applied && watch(run, ctx, target.id, step.name, ended.signal);
+      try {
+        await step.execute(ctx, target);
+      } finally {
+        ended.abort();
+        await watching;
+      }
+    },
+  };
+}
+
+/** Never throws, because the deploy does not depend on it. */
+async function watch(run: DeployRun, ctx: StepContext, name: string, step: string, ended: AbortSignal): Promise<void> {
+  const { clock, redact } = run.deps;
+  while (!ended.aborted)
+    try {
+      await clock.sleep(INTERVAL_MS, ended, true);
+      const latest = await getEvaluation(run, { cache: ctx.cache, fresh: false }, name);
+      const { evaluator, observer } = run.ctx.forStack(latest.stack);
+      const sampled = await evaluator.reevaluate(latest, await run.ctx.runtimeFor(latest.stack).observeHealth(latest));
+      if (ended.aborted) return;
+      reportHealth(run, sampled);
+      const converging = step === 'converge' ? latest.diff.changes.map(({ service }) => service) : [];
+      if (planHeal(run, sampled, converging) === null) continue;
+      // A sample has the networks and images of the step's start, which is not enough to act on.
+      const current = await evaluator.reevaluate(latest, await observer.observe([latest.resolved.desired.project]));
+      const heal = ended.aborted ? null : planHeal(run, current, converging);
+      if (heal) await applyHeal(run, heal, ctx, ended);
+    } catch (error) {
+      if (!ended.aborted)
+        ctx.note(`cannot check or heal the other services: ${redact(asFault(error, 'ENGINE_REFUSED').message)}`);
+    }
+}
+
+function reportHealth({ deps: { store, clock } }: DeployRun, { name, health }: EvaluatedStack): void {
+  const conditions = store.conditions(name);
+  const before = conditions.find(({ type }) => type === 'Healthy');
+  const { status, reason, message: detail } = describeHealth(summarizeHealth(health));
+  const message = truncateMessage(detail);
+  if (!before || (before.status === status && before.message === message)) return;
+  const after = {
+    ...before,
+    status,
+    reason,
+    message,
+    sinceMs: before.status === status ? before.sinceMs : clock.nowMs(),
+  };
+  store.putConditions(
+    name,
+    conditions.map((condition) => (condition === before ? after : condition)),
+  );
+}
+
+/** Returns null if nothing may be healed now. */
+function planHeal(run: DeployRun, evaluated: EvaluatedStack, converging: readonly string[]): EvaluatedStack | null {
+  const { name, stack, applied, images, index, diff } = evaluated;
+  const { desired } = evaluated.resolved;
+  if (!applied || diff.changes.length === 0 || stack.drift !== 'heal') return null;
+  const ctx = run.ctx.forStack(stack);
+  const nowMs = ctx.deps.clock.nowMs();
+  if (isSuspended(ctx, stack) || listQuiescedStacks(ctx).includes(name)) return null;
+  if (nextHealMs(readHealTimes(ctx.deps, name), nowMs) > nowMs) return null;
+  const changed = desired.services.filter(
+    (service) =>
+      findAppliedRole({ applied, desired }, service) !== 'running' ||
+      !isSameSwarmSpec(applied.desired, desired, service.name) ||
+      images.updates[service.name],
+  );
+  const hooks = ctx.deps.state.hookJournal.all().filter((state) => state.run.stack === name);
+  // A backup tool or a hook's job may have stopped a service in order to work on its data.
+  const stopped =
+    stack.healStoppedAfterMs > 0 || hooks.some(isWorking)
+      ? listProjectContainers(index, desired.project).filter(
+          (container) => Object.keys(listStopTimes([container], {}, nowMs)).length > 0,
+        )
+      : [];
+  const excluded = new Set([
+    ...converging,
+    ...changed.map((service) => service.name),
+    ...stopped.map(({ service }) => service),
+    ...hooks.flatMap(listScaledServices),
+  ]);
+  // Compose would replace a changed network along with the container.
+  const heal = planPartialHeal(ctx, evaluated, excluded, () => listRecreatedNetworks({ desired, index }).size === 0);
+  return heal.diff.changes.length > 0 ? { ...heal, diff: { ...heal.diff, situation: 'drift' } } : null;
+}
+
+const isWorking = ({ actions, current }: HookState): boolean =>
+  !flattenActions(actions).some((action) => action.id === current?.id && isWait(action));
+
+const listScaledServices = ({ actions }: HookState): readonly string[] =>
+  flattenActions(actions).flatMap((action) => (action.kind === 'scale' ? Object.keys(action.targets) : []));
+
+async function applyHeal(run: DeployRun, heal: EvaluatedStack, ctx: StepContext, ended: AbortSignal): Promise<void> {
+  const { state, clock, redact } = run.deps;
+  const { name, stack, snapshot, diff } = heal;
+  const nowMs = clock.nowMs();
+  state.stack.healTimes.put(name, recentHeals([...readHealTimes(run.deps, name), nowMs], nowMs));
+  // The step's end does not cut a repair short, only a wait for a dependency.
+  const newer = { signal: ended, endsOneShot: async () => true };
+  await run.ctx.runtimeFor(stack).apply(heal, { signal: ctx.signal, newer, note: (line) => ctx.note(line) });
+  const message = redact(diff.changes.map(formatChange).join('; '));
+  publishEvent(run.deps, {
+    stack: name,
+    level: 'info',
+    reason: 'DriftHealed',
+    message,
+    revision: snapshot.revision.commit,
+  });
+}

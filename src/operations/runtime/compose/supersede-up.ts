@@ -1,0 +1,60 @@
+// Ends a `docker compose up` for a newer commit, but only while it does nothing but wait for a `depends_on`. At any other
+// moment it may be replacing a container or running a `pre_start` hook.
+
+import { runUntilSuperseded } from '../../../core/async/superseded.ts';
+import { listDependencies } from '../../../core/diff/stages.ts';
+import type { ObservedContainer } from '../../../core/state/observed.ts';
+import type { UpInput } from '../../../ports/container-engine.ts';
+import type { ConvergeRun } from './converge-run.ts';
+import { mustFinish } from './wait.ts';
+
+const POLL_MS = 500;
+
+export async function upUntilSuperseded(run: ConvergeRun, input: UpInput): Promise<void> {
+  const { engine, clock } = run.deps;
+  const { newer } = run;
+  if (!newer || input.noStart) return engine.up(input);
+  const ended = new AbortController();
+  const abandoned = new AbortController();
+  const watch = async (): Promise<void> => {
+    for (;;) {
+      await clock.sleep(POLL_MS, ended.signal);
+      // If the engine does not answer, Compose reports that itself.
+      if (newer.signal.aborted && (await isOnlyWaiting(run, input.services).catch(() => false)))
+        return abandoned.abort();
+    }
+  };
+  const watching = watch().catch(() => {});
+  try {
+    await runUntilSuperseded(input.signal, abandoned.signal, (signal) => engine.up({ ...input, signal }));
+  } finally {
+    ended.abort();
+    await watching;
+  }
+}
+
+/** Whether Compose has created all containers, and has started all but those that wait for another service. */
+async function isOnlyWaiting(run: ConvergeRun, services: readonly string[]): Promise<boolean> {
+  const containers = (await run.observeContainers()).filter(({ service }) => services.includes(service));
+  const isOutdated = ({ id }: ObservedContainer): boolean =>
+    run.changes.some((change) => change.id === id && change.repair === 'recreate');
+  if (containers.some(isOutdated)) return false;
+  const listAwaited = (name: string): readonly ObservedContainer[] =>
+    listDependencies(run.desired, name)
+      .flatMap(({ dependsOn }) => dependsOn)
+      .flatMap(({ service, condition }) =>
+        containers.filter((container) => container.service === service && isPending(container, condition)),
+      );
+  const unstarted = containers.filter(({ state }) => state === 'created' || state === 'exited');
+  const awaited = unstarted.flatMap(({ service }) => listAwaited(service));
+  const isStarting = unstarted.some(({ service, state }) => state === 'created' && listAwaited(service).length === 0);
+  if (awaited.length === 0 || isStarting) return false;
+  for (const container of new Set(awaited))
+    if (run.getService(container.service).oneShot && (await mustFinish(run, container))) return false;
+  return true;
+}
+
+function isPending({ state, health }: ObservedContainer, condition: string): boolean {
+  if (state !== 'running' && state !== 'restarting') return false;
+  return condition === 'service_healthy' ? health !== 'healthy' : condition === 'service_completed_successfully';
+}
