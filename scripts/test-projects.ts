@@ -1,9 +1,9 @@
 // Assigns every test file to exactly one Vitest project. The start of a project's name gives its suite: `slow` for
-// `npm run test:slow`, `integration` for `npm run test:integration`, and anything else for `npm test`.
+// `npm run test:slow`, likewise `integration` and `histories`, and anything else for `npm test`.
 import { globSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 
-type Project = 'unit' | 'isolated' | 'e2e' | 'slow' | 'slow-e2e' | 'integration';
+type Project = 'unit' | 'isolated' | 'e2e' | 'slow' | 'slow-e2e' | 'integration' | 'histories';
 
 const ROOT = resolve(import.meta.dirname, '..');
 
@@ -23,6 +23,7 @@ const NEEDS_OWN_PROCESS: readonly RegExp[] = [
 
 function selectProject(file: string): Project {
   if (file.startsWith('test/integration/')) return 'integration';
+  if (file.startsWith('test/histories/')) return 'histories';
   if (/^test\/(e2e|contract)\//.test(file)) return MAIN_PATHS.includes(file) ? 'e2e' : 'slow-e2e';
   if (file.includes('.slow.')) return 'slow';
   const text = readFileSync(resolve(ROOT, file), 'utf8');

@@ -1,4 +1,4 @@
-// Runs a test suite after its set-up: `npm test`, or with --slow or --integration the suite of that name.
+// Runs a test suite after its set-up: `npm test`, or with --slow, --integration or --histories that suite.
 // Further arguments go to `vitest run`. `npm test` then skips the checks, and finds a named file in any suite.
 // The last line of output is "N passed, N failed". WINDLASS_TEST_REPORTS names a folder that keeps the JSON report.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -14,7 +14,7 @@ import {
   scratchFolder,
 } from './set-up.mjs';
 
-const OTHER_SUITES = ['slow', 'integration'];
+const OTHER_SUITES = ['slow', 'integration', 'histories'];
 
 const suite = OTHER_SUITES.find((name) => process.argv[2] === `--${name}`) ?? 'main';
 const cliArgs = process.argv.slice(suite === 'main' ? 2 : 3);
@@ -65,7 +65,7 @@ async function selectFiles(folder) {
 async function setUp(files) {
   const needsBrowser = files.some(({ file }) => file.endsWith('test/integration/dashboard.test.ts'));
   await run('node', ['scripts/test-tools.ts', ...(needsBrowser ? ['--browser'] : [])]);
-  if (files.some(({ projectName }) => /e2e|integration/.test(projectName))) await setUpEngine();
+  if (files.some(({ projectName }) => /e2e|integration|histories/.test(projectName))) await setUpEngine();
 }
 
 /** A missing engine is not fatal here: the suites that need it fail with instructions, and the others still run. */

@@ -1,0 +1,45 @@
+// Runs generated histories against the built program. docs/design/testing.md describes the variables.
+import { afterAll, it } from 'vitest';
+import { parseSeeds } from '../simulation/seeds.ts';
+import { formatSteps, type Outcome, runHistory } from './history.ts';
+
+const VARIANTS = [
+  { nodes: 2, variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '1' },
+  { nodes: 1, variable: 'WINDLASS_SEEDS', byDefault: '1-3' },
+] as const;
+
+const shrinks = Boolean(process.env.WINDLASS_SHRINK);
+const keepsFailure = Boolean(process.env.WINDLASS_KEEP);
+const hasSelection = VARIANTS.some(({ variable }) => process.env[variable]);
+const outcomes: Outcome[] = [];
+
+for (const { nodes, variable, byDefault } of VARIANTS) {
+  const text = hasSelection ? process.env[variable] : byDefault;
+  for (const seed of text ? parseSeeds(variable, text) : [])
+    it.concurrent(
+      `seed ${seed} on ${nodes === 1 ? 'one node' : 'two nodes'} keeps the guarantees`,
+      async () => {
+        const startMs = performance.now();
+        const outcome = await runHistory({ seed, nodes, shrinks, keepsFailure });
+        const { failure } = outcome;
+        outcomes.push(outcome);
+        const seconds = Math.round((performance.now() - startMs) / 1000);
+        const title = `${variable}=${seed} ${failure ? 'failed' : 'passed'} after ${seconds} s`;
+        const replay = `Replay: ${variable}=${seed} npm run test:histories`;
+        const details = failure ? [failure.message, failure.evidence, replay] : [];
+        console.log([title, formatSteps(outcome), ...details].join('\n'));
+        if (failure) throw new Error(`${failure.message}\n${replay}`);
+      },
+      shrinks ? 0 : 900_000,
+    );
+}
+
+afterAll(() => {
+  const names = outcomes.flatMap(({ steps }) => steps.map(({ name }) => name));
+  const rows = [...Map.groupBy(names, (name) => name)].sort(([, left], [, right]) => right.length - left.length);
+  const countHistories = (name: string) => outcomes.filter(({ steps }) => steps.some((step) => step.name === name));
+  const lines = rows.map(
+    ([name, all]) => `${String(all.length).padStart(5)} in ${String(countHistories(name).length).padEnd(4)}${name}`,
+  );
+  console.log(`How often each step ran, and in how many of the ${outcomes.length} histories:\n${lines.join('\n')}`);
+});

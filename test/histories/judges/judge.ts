@@ -1,0 +1,141 @@
+// Waits until the stack is at rest (G5, G6), and then asks all the other judges.
+import { dropsData, getJobService, type Project } from '../model/project.ts';
+import { findCondition, type StackStatus } from '../system/windlass.ts';
+import type { Version, World } from '../system/world.ts';
+import { JobLog, requireBracket, requireNoDeployHooks, requireNoOpenPhase, requireOperation } from './job-log.ts';
+import { PlainCompose } from './plain-compose.ts';
+import { Records } from './records.ts';
+import {
+  listChangedServices,
+  readView,
+  requireSameContainers,
+  requireSameView,
+  selectService,
+  type View,
+} from './views.ts';
+import { type Guarantee, waitFor } from './violation.ts';
+
+/** What has happened since the last verdict, as far as it changes what may be expected. */
+export interface Circumstances {
+  /** The services whose containers may be new even if they are unchanged. */
+  readonly replaced?: readonly string[] | 'all';
+  /** The operation whose hooks run in place of those of a deploy. For `adoption`, none need to. */
+  readonly operation?: 'backup' | 'restore' | 'move' | 'adoption';
+}
+
+interface Verdict {
+  readonly version: Version;
+  readonly expected: View;
+  readonly actual: View;
+}
+
+const REFUSALS = ['Conflict', 'VolumeChanged'];
+
+export const isIdle = (status: StackStatus | null): boolean =>
+  findCondition(status, 'Reconciling')?.status === 'False' && status?.lastRun?.outcome !== 'running';
+
+export class Judge {
+  readonly records: Records;
+  readonly #world: World;
+  readonly #plain: PlainCompose;
+  readonly #jobs: JobLog;
+  #last: Verdict | null = null;
+  /** The number of commits at the last verdict. */
+  #judgedCommits = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#plain = new PlainCompose(world);
+    this.#jobs = new JobLog(world);
+    this.records = new Records(world);
+  }
+
+  /** The version that ran at the last verdict. */
+  get running(): Version {
+    return this.#last!.version;
+  }
+
+  /** Like `waitFor`, and meanwhile watches for a second copy. */
+  waitForStatus(guarantee: Guarantee, expectation: string, test: (status: StackStatus) => boolean | Promise<boolean>) {
+    return waitFor(guarantee, expectation, async () => {
+      await this.records.checkSingleCopy();
+      const status = await this.#world.readStatus();
+      return status && (await test(status)) && status;
+    });
+  }
+
+  /** Waits until the newest commit is Ready, or is refused because it would leave data behind. */
+  async waitForHead(): Promise<'ready' | 'refused'> {
+    const { head } = this.#world;
+    const isRisky = this.#listProjectsSinceVerdict().some((project) => dropsData(project, head.project));
+    const [status] = await settleBoth(
+      this.waitForStatus('G5', `the stack is Ready at ${head.commit.slice(0, 7)}`, (status) => {
+        const ready = findCondition(status, 'Ready');
+        if (ready?.revision !== head.commit || !isIdle(status)) return false;
+        return ready.status === 'True' || (isRisky && REFUSALS.includes(ready.reason));
+      }),
+      this.#plain.readView(head),
+    );
+    return findCondition(status, 'Ready')!.status === 'True' ? 'ready' : 'refused';
+  }
+
+  /** Waits until a rolled back or restored stack is healthy. */
+  waitForHold(): Promise<StackStatus> {
+    return this.waitForStatus('G6', 'the stack is held and healthy', (status) => {
+      const isHeld = ['RolledBack', 'Held'].includes(findCondition(status, 'Ready')?.reason ?? '');
+      return isHeld && isIdle(status) && findCondition(status, 'Healthy')?.status === 'True';
+    });
+  }
+
+  /** Requires that `version` runs with all data, and that it got there as the guarantees say. */
+  async check(version: Version, { replaced = [], operation }: Circumstances = {}): Promise<void> {
+    const { engine, name, versions } = this.#world;
+    const { project } = version;
+    const last = this.#last;
+    const expected = await this.#plain.readView(version);
+    const actual = await readView(engine, name, project);
+    requireSameView(actual, expected);
+    await this.records.checkSingleCopy();
+    await this.records.check(project);
+
+    // A commit between two verdicts may have been deployed, in part or in full.
+    const between = this.#listProjectsSinceVerdict().filter((other) => other !== last?.version.project);
+    const isDirect = between.every((other) => other === project);
+    const changed = listChangedServices(last?.expected ?? [], expected);
+    const redefined = last ? listRedefinedServices(last.version.project, project) : [];
+    if (last && isDirect && replaced !== 'all')
+      requireSameContainers(last.actual, actual, [...changed, ...redefined, ...replaced]);
+
+    const runs = this.#jobs.takeRuns();
+    if (project.hooks !== 'none') {
+      requireNoOpenPhase(runs);
+      if (operation === undefined && changed.length > 0) {
+        const created = actual.filter(({ service }) => changed.includes(service));
+        requireBracket(runs, created, selectService(expected, getJobService(project).name)[0]?.version);
+      } else if (operation === undefined && isDirect && last?.version.project === project) requireNoDeployHooks(runs);
+      else if (operation !== undefined && operation !== 'adoption') requireOperation(runs, operation);
+    }
+    this.#last = { version, expected, actual };
+    this.#judgedCommits = versions.length;
+  }
+
+  #listProjectsSinceVerdict(): Project[] {
+    const commits = this.#world.versions.slice(this.#judgedCommits);
+    return [...(this.#last ? [this.#last.version] : []), ...commits].map(({ project }) => project);
+  }
+}
+
+/** Lists the services with a change to their definition that Compose's hash leaves out. */
+function listRedefinedServices(before: Project, after: Project): string[] {
+  const describe = ({ services }: Project, name: string): string => {
+    const service = services.find((candidate) => candidate.name === name);
+    return JSON.stringify([service?.image, service?.inputs.map((input) => input.name)]);
+  };
+  return after.services.map(({ name }) => name).filter((name) => describe(before, name) !== describe(after, name));
+}
+
+/** Like `Promise.all`, but lets both end, so that nothing runs during the clean-up after a failure. */
+async function settleBoth<A, B>(first: Promise<A>, second: Promise<B>): Promise<[A, B]> {
+  await Promise.allSettled([first, second]);
+  return [await first, await second];
+}

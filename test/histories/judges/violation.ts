@@ -1,0 +1,32 @@
+// The error that ends a history, and the wait that raises it when a bound has passed.
+import { setTimeout as sleep } from 'node:timers/promises';
+
+export type Guarantee = 'G1' | 'G2' | 'G3' | 'G4' | 'G5' | 'G6';
+
+/** Many times what a step takes on a busy machine, and far below the ten minutes after which a deploy gives up. */
+const BOUND_MS = 90_000;
+const POLL_MS = 150;
+
+export class Violation extends Error {
+  readonly guarantee: Guarantee;
+
+  constructor(guarantee: Guarantee, message: string) {
+    super(`${guarantee}: ${message}`);
+    this.guarantee = guarantee;
+  }
+}
+
+/** Returns the first truthy result of `probe`. */
+export async function waitFor<T>(
+  guarantee: Guarantee,
+  expectation: string,
+  probe: () => Promise<T | false | null | undefined>,
+): Promise<T> {
+  const deadline = performance.now() + BOUND_MS;
+  while (performance.now() < deadline) {
+    const result = await probe();
+    if (result) return result;
+    await sleep(POLL_MS);
+  }
+  throw new Violation(guarantee, `expected within ${BOUND_MS / 1000} s: ${expectation}`);
+}

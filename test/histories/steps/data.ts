@@ -1,0 +1,139 @@
+// The steps that copy data or lose Windlass's records of it: backups, signed restores and moves, and a lost state.
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { Violation, waitFor } from '../judges/violation.ts';
+import type { Choices } from '../model/choices.ts';
+import { listDataKeys } from '../model/project.ts';
+import { REMOTE_NODES } from '../system/world.ts';
+import { expectHead, push, type Scene, type Step } from './step.ts';
+
+/** Signs and approves a request, and waits until it has run or has to stay pending. */
+async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<'done' | 'pending'> {
+  const { windlass, repository } = world;
+  const id = `request-${world.versions.length}`;
+  const flags = ['--id', id, '--reason', 'a test', '--allow-unknown', '--approve', '--yes'];
+  await windlass.runIn(repository.path, 'request', ...args, ...flags);
+  await world.noteCommit();
+  const snapshot = await waitFor('G5', `the request to ${args[0]} ends`, async () => {
+    await judge.records.checkSingleCopy();
+    const { snapshot } = (await windlass.call('GET', `requests/${id}`)) ?? {};
+    return (['succeeded', 'failed'].includes(snapshot?.state) || snapshot?.reason === 'waits') && snapshot;
+  });
+  if (snapshot.state === 'succeeded') return 'done';
+  if (snapshot.state === 'failed') throw new Violation('G5', `the request failed: ${snapshot.detail}`);
+  note(`stays pending, so withdraw it (${snapshot.detail})`);
+  await windlass.runIn(repository.path, 'withdraw', id, '--tag');
+  return 'pending';
+}
+
+/**
+ * Deletes the state directory but for the age key, which the operator keeps. On the controller's own engine, data
+ * folders lie in `stacks/`, and stay if there are any: nothing but a restore could bring those back.
+ */
+async function loseState({ model, world, judge, note }: Scene, choices: Choices): Promise<void> {
+  const { windlass } = world;
+  judge.records.forgetAllBut(await judge.records.read(judge.running.project));
+  const keepsFiles = choices.chance(0.5) || judge.records.hasRecordsBelow(windlass.state);
+  note(keepsFiles ? 'all but the deployed files' : 'the whole directory');
+  await windlass.kill();
+  for (const name of readdirSync(windlass.state))
+    if (name !== 'age.key' && !(name === 'stacks' && keepsFiles))
+      rmSync(join(windlass.state, name), { recursive: true });
+  windlass.start();
+  // The new controller does not trust the old one's archives.
+  model.backup = null;
+}
+
+export const MOVE: Step = {
+  name: 'move to another node',
+  weight: 14,
+  isPossible: (model, { node }) => model.phase === 'ready' && !model.hasMoved && node !== 'local',
+  async run(scene, choices) {
+    const { model, world, judge, note } = scene;
+    const { project } = world.head;
+    const [, target] = REMOTE_NODES;
+    const oldStack = world.stack;
+    model.hasMoved = true;
+    if ((await runRequest(scene, 'move', oldStack, '--node', target)) === 'pending') {
+      if (!listDataKeys(project).some((key) => key.startsWith('anonymous')))
+        throw new Violation('G5', 'the move stays pending, although all data can move');
+      return expectHead(scene);
+    }
+    world.node = target;
+    await judge.check(world.head, { replaced: 'all', operation: 'move' });
+    await judge.records.append();
+    const losesState = choices.chance(0.5);
+    if (losesState) {
+      note('lose the state before git names the node');
+      await loseState(scene, choices);
+      await waitFor('G5', 'the new controller decides about the old copy', async () => {
+        await judge.records.checkSingleCopy();
+        const status = await world.windlass.readStatus(oldStack);
+        return status?.conditions.some(({ type, status }) => type === 'Ready' && status !== 'Unknown');
+      });
+    }
+    await push(scene, { project: { ...project, node: target }, description: `name ${target} in git` });
+    await expectHead(scene, losesState ? { replaced: 'all', operation: 'adoption' } : {});
+    Object.assign(model, { hasEarlierVersion: false, backup: null });
+  },
+};
+
+export const DATA_STEPS: readonly Step[] = [
+  MOVE,
+  {
+    name: 'back up',
+    weight: 7,
+    isPossible: (model, { head }) => model.phase === 'ready' && listDataKeys(head.project).length > 0,
+    async run(scene) {
+      const { model, world, judge } = scene;
+      const records = await judge.records.read(world.head.project);
+      const result = await waitFor('G5', 'the backup gets the lock', async () => {
+        const answer = await world.windlass.call('POST', `stacks/${world.stack}/backups`);
+        return answer?.error?.code !== 'LOCK_HELD' && answer;
+      });
+      if (result.error) throw new Violation('G5', `the backup failed: ${result.error.message}`);
+      model.backup = { archive: result.archive, version: world.head, records };
+      await expectHead(scene, { operation: 'backup' });
+    },
+  },
+  {
+    name: 'restore',
+    weight: 14,
+    isPossible: (model) => model.phase === 'ready' && model.backup !== null,
+    async run(scene) {
+      const { model, world, judge, note } = scene;
+      const { archive, version, records } = model.backup!;
+      const { project } = world.head;
+      note(`the backup of ${version.commit.slice(0, 7)}`);
+      const replaced = await judge.records.read(project);
+      const cached = await judge.records.read(project, 'cache/records');
+      model.backup = null;
+      if ((await runRequest(scene, 'restore', world.stack, '--archive', archive)) === 'pending') {
+        if (listDataKeys(project).join() === listDataKeys(version.project).join())
+          throw new Violation('G5', 'the restore stays pending, although the storage is as it was archived');
+        return expectHead(scene);
+      }
+      await judge.waitForHold();
+      const visible = await judge.records.read(version.project);
+      if ([...visible.keys()].sort().join() !== [...records.keys()].sort().join())
+        throw new Violation('G6', `records ${[...records.keys()]} were archived, and ${[...visible.keys()]} restored`);
+      const stillCached = await judge.records.read(version.project, 'cache/records');
+      for (const [number, { key }] of project.excludesCache ? cached : [])
+        if (key?.startsWith('volume') && listDataKeys(version.project).includes(key) && !stillCached.has(number))
+          throw new Violation('G2', `the restore removed record ${number} from a path that backups exclude`);
+      judge.records.noteRestore(records, version.project, replaced);
+      await judge.check(version, { replaced: 'all', operation: 'restore' });
+      Object.assign(model, { phase: 'restored', hasEarlierVersion: false });
+    },
+  },
+  {
+    name: 'lose the state',
+    weight: 3,
+    isPossible: (model) => model.phase === 'ready',
+    async run(scene, choices) {
+      await loseState(scene, choices);
+      await expectHead(scene, { replaced: 'all', operation: 'adoption' });
+      scene.model.hasEarlierVersion = false;
+    },
+  },
+];

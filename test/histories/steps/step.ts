@@ -1,0 +1,66 @@
+// What the steps of a history share: the model that decides which may come next, and the ends that several have.
+import type { Circumstances, Judge } from '../judges/judge.ts';
+import type { Sightings } from '../judges/records.ts';
+import { Violation, waitFor } from '../judges/violation.ts';
+import type { Choices } from '../model/choices.ts';
+import type { Edited } from '../model/edits.ts';
+import type { Output } from '../system/run.ts';
+import type { Version, World } from '../system/world.ts';
+
+export interface Model {
+  phase: 'ready' | 'broken' | 'rolled back' | 'restored';
+  /** Whether this state directory has deployed a version before the running one. */
+  hasEarlierVersion: boolean;
+  disturbances: number;
+  backup: { readonly archive: string; readonly version: Version; readonly records: Sightings } | null;
+  hasMoved: boolean;
+}
+
+export interface Scene {
+  readonly model: Model;
+  readonly world: World;
+  readonly judge: Judge;
+  /** Adds to the step's line in the printed history. */
+  note(text: string): void;
+}
+
+export interface Step {
+  readonly name: string;
+  readonly weight: number;
+  isPossible(model: Model, world: World): boolean;
+  run(scene: Scene, choices: Choices): Promise<void>;
+}
+
+const LOCK_HELD = 6;
+
+export async function push({ world, note }: Scene, { project, description }: Edited): Promise<void> {
+  note(description);
+  await world.commit(project, description);
+}
+
+/** Expects the newest commit to run. If it is refused for the sake of data, the operator takes it back. */
+export async function expectHead(scene: Scene, circumstances: Circumstances = {}): Promise<void> {
+  const { model, world, judge } = scene;
+  const before = judge.running;
+  if ((await judge.waitForHead()) === 'refused') {
+    await push(scene, { project: before.project, description: 'refused, so revert' });
+    if ((await judge.waitForHead()) === 'refused') throw new Violation('G5', 'the revert is refused too');
+  }
+  await judge.check(world.head, circumstances);
+  const applied = (await world.readStatus())?.applied?.revision;
+  const isNew = world.versions.findIndex(({ commit }) => commit === applied) > world.versions.indexOf(before);
+  model.hasEarlierVersion ||= isNew && model.phase === 'ready';
+  model.phase = 'ready';
+}
+
+/** Runs a command on the controller's host, and repeats it while the controller has locked the stack. */
+export function runCommand({ windlass }: World, ...args: readonly string[]): Promise<Output> {
+  return waitFor('G5', `windlass ${args[0]} gets the stack's lock`, async () => {
+    const output = await windlass.tryCommand(...args);
+    return output.code !== LOCK_HELD && output;
+  });
+}
+
+export function requireSuccess({ code, out, err }: Output): void {
+  if (code !== 0) throw new Violation('G5', `the command exited with ${code}:\n${out}${err}`);
+}
