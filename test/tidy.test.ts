@@ -42,6 +42,7 @@ const OPERATION_TIERS: readonly (readonly string[])[] = [
   ['images'],
   ['runtime'],
   ['hooks'],
+  ['takeover'],
   ['reconcile'],
   ['lifecycle'],
   ['deploy'],

@@ -43,6 +43,7 @@ import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
 import { getOverview } from './stacks/overview.ts';
 import { renderStack } from './stacks/render.ts';
+import { saveValues } from './stacks/save-values.ts';
 import { listStackServices } from './stacks/services.ts';
 import { listStacks } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
@@ -98,6 +99,7 @@ export class App {
       validate: exposeDetailed(ctx, validateFleet),
       check: exposeDetailed(ctx, checkPullRequest),
       render: exposeDetailed(ctx, renderStack),
+      saveValues: expose(ctx, saveValues),
       suspend: exposeDetailed(ctx, suspendStack),
       resume: expose(ctx, resumeStack),
       changeRunState: expose(ctx, changeRunState),

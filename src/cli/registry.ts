@@ -29,6 +29,7 @@ import { command as requests } from './commands/requests/list.ts';
 import * as request from './commands/requests/request.ts';
 import * as stack from './commands/stack/lifecycle.ts';
 import { command as resume } from './commands/stack/resume.ts';
+import { command as saveValues } from './commands/stack/save-values.ts';
 import { command as suspend } from './commands/stack/suspend.ts';
 import { command as unlock } from './commands/stack/unlock.ts';
 import { command as events } from './commands/status/events.ts';
@@ -76,6 +77,7 @@ export const COMMANDS: readonly Command[] = [
   stack.stop,
   stack.restart,
   stack.scale,
+  saveValues,
   hookRun.test,
   hooks.show,
   hooks.graph,

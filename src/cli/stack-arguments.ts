@@ -86,5 +86,6 @@ function chooseOptions({ path }: Command, flags: Flags): AddressOptions {
   if (SELECTS_COPIES.includes(path.join(' '))) return { selectsCopies: true, alsoIn: 'git' };
   if (path[0] === 'backups') return { alsoIn: 'archives', store: textFlag(flags, 'store') };
   if (path[0] === 'vault') return { alsoIn: 'vault' };
+  if (path[1] === 'save-values') return { alsoIn: 'git' };
   return ['render', 'diff', 'hook', 'hooks'].includes(path[0] ?? '') ? { alsoIn: 'git' } : {};
 }

@@ -83,7 +83,7 @@ export const FAULTS = {
   },
   DATA_NOT_ADOPTED: {
     retry: 'manual',
-    help: 'to use the data where it is, pass the root of the old checkout as `--overlay DIR`, or mount it by its absolute path. To move it, run `docker compose stop` in the old folder first. To start without it, run `docker compose down` there',
+    help: 'to use data where it is, make the old checkout the overlay, or mount it by its absolute path; to move it, run `docker compose stop` in the old folder first; to start without it, run `docker compose down` there. For lost settings, run `windlass stack save-values STACK` or `windlass apply STACK --accept-loss`',
   },
   HOST_FILE_UNREADABLE: { retry: 'retry', help: 'check that the user who runs Windlass may read the path' },
   NOT_PREVIEWED: { retry: 'manual', help: 'review the change itself; its plan is known only after the merge' },

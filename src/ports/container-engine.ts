@@ -2,6 +2,7 @@
 // ID.
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
+import type { RunningSettings } from '../core/takeover/settings.ts';
 
 export interface EngineInfo {
   readonly id: string;
@@ -90,6 +91,8 @@ export interface ContainerEngine {
   observe(options: ObserveOptions): Promise<Observed>;
   /** Lists only the containers with a project's label, with their details. It does not look for failed port proxies. */
   observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
+  /** Reads what a container was created with, including its secrets. Throws if it does not exist. */
+  readSettings(id: string, signal?: AbortSignal): Promise<RunningSettings>;
   observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;

@@ -1,9 +1,11 @@
-// Read-only access to files that live on the host and not in git: the overlay and the directories allowed for env files.
+// Access to files that live on the host and not in git: the overlay and the directories allowed for env files.
 
 export interface HostFileStat {
   readonly kind: 'file' | 'directory' | 'other';
   /** Changes when a file is edited or replaced. For a directory, socket or device it only reflects the kind. */
   readonly fingerprint: string;
+  /** When a file's content, name or permissions last changed, by its host's clock. */
+  readonly changedAtMs?: number;
 }
 
 export interface MountSourceInfo {
@@ -59,6 +61,8 @@ export interface HostFiles extends HostPaths {
   readonly allowedDirectories: readonly string[];
   /** Throws HOST_FILE_REFUSED unless the path leads to a regular file of at most `maxBytes` in an allowed directory. */
   read(path: string, maxBytes: number): Promise<Uint8Array>;
+  /** The only write: adds lines to a file in the controller's overlay. A new file is readable only by its owner. */
+  appendInOverlay?(path: string, lines: string): Promise<void>;
   /** Gives access to any path on either host. Null or absent if the node shares the controller's file system. */
   getSides?(): Promise<HostSides | null>;
 }

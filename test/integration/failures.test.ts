@@ -112,8 +112,8 @@ describe('failures during apply', () => {
     expect(containersOf(name)).toEqual(before);
     fleet.push({ [`stacks/${name}/stack.yaml`]: 'apiVersion: windlass/v1\nkind: Stack\nadopt: true\n' });
     const plan = await fleet.windlass('plan');
-    expect(plan.out).toMatch(/adopts project/);
-    expect((await fleet.windlass('apply', '--yes')).code).toBe(0);
+    expect(plan.out).toMatch(/adopts project.*DATA_NOT_ADOPTED/s);
+    expect((await fleet.windlass('apply', name, '--accept-loss', '--yes')).code).toBe(0);
     expect((await fleet.windlass('plan', '--detailed-exitcode')).code).toBe(0);
   });
 

@@ -33,7 +33,7 @@ const getPassword = (host: Host): string => `only-in-the-dotenv-of-${host.name}`
 const inspect = (host: Host): Promise<string> =>
   host.docker('inspect', '-f', '{{.Id}} {{range .Mounts}}{{if .RW}}{{.Source}}{{end}}{{end}}', 'shop-db-1');
 const query = (host: Host, sql: string): Promise<string> =>
-  host.docker('exec', 'shop-db-1', 'psql', '-h', '127.0.0.1', '-U', 'postgres', '-Atc', sql);
+  host.docker('exec', 'shop-db-1', 'psql', '-U', 'postgres', '-Atc', sql);
 const waitForDatabase = (host: Host): Promise<string> =>
   fleet.waitFor(
     () => host.docker('exec', 'shop-db-1', 'pg_isready', '-h', '127.0.0.1').catch(String),
@@ -98,7 +98,7 @@ it('follows the .env on the node, and writes tracked files into its checkout', {
   writeToCheckout('attic', { 'shop/.env': 'DB_PASSWORD=only-in-the-edited-file\n' });
   fleet.push({ 'shop/site/index.html': 'two' });
   await windlass('apply', '--yes');
-  expect(await attic.docker('exec', 'shop-db-1', 'printenv', 'POSTGRES_PASSWORD')).toBe('only-in-the-edited-file');
+  expect(await attic.docker('exec', 'shop-db-1', 'sh', '-c', 'echo $POSTGRES_PASSWORD')).toBe('only-in-the-edited-file');
   expect(await attic.docker('exec', 'shop-web-1', 'cat', '/site/index.html', '/site/upload')).toBe('two, uploaded');
 });
 

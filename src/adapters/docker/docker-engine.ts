@@ -33,6 +33,7 @@ import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
+import { readSettings } from './container-settings.ts';
 import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
@@ -284,6 +285,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observe,
     observeProject,
     observeImages,
+    readSettings: (id, signal) => readSettings(client, id, signal),
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => resolveSlots.run(() => compose.resolve(input)),
     up,

@@ -1,4 +1,5 @@
 // Turns file system errors into Faults that name the project folder and the path.
+import { dirname } from 'node:path';
 import { Fault, getErrorMessage } from '../../core/fault.ts';
 import { PathBlockedError } from './open-folder.ts';
 
@@ -28,8 +29,11 @@ export function asFilesFault(directory: string, error: unknown, signal: AbortSig
   const { code, path } = error as NodeJS.ErrnoException;
   const reason = code === 'ENOSPC' || code === 'EDQUOT' ? 'the disk is full' : getErrorMessage(error);
   const message = reason.replaceAll(/\/proc\/self\/fd\/\d+/g, directory);
+  const location = path?.replace(/^\/proc\/self\/fd\/\d+/, directory);
+  // A service may have made itself the owner of a folder that it mounts.
+  const cure = code === 'EACCES' && location && `give the user who runs Windlass access to ${dirname(location)}`;
   return new Fault('FILES_FAILED', `${directory}: ${message}`, {
-    data: { directory, ...(path === undefined ? {} : { path: path.replace(/^\/proc\/self\/fd\/\d+/, directory) }) },
+    data: { directory, ...(location === undefined ? {} : { path: location }), ...(cure ? { cure } : {}) },
     cause: error,
   });
 }

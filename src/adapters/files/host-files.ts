@@ -1,12 +1,16 @@
 // The HostFiles port on the local file system.
 import { constants, type Dir } from 'node:fs';
 import { lstat, open, opendir, realpath, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { Fault } from '../../core/fault.ts';
+import { isStrictlyWithin } from '../../core/paths.ts';
 import type { HostEntry, HostFileStat, HostFiles, MountSourceInfo } from '../../ports/host-files.ts';
 import { hashFileAsBlob } from './file-fingerprint.ts';
+import { asFilesFault } from './files-fault.ts';
 import type { EntryStats } from './folder-view.ts';
+import { OpenFolder } from './open-folder.ts';
 import { readUpTo } from './read-up-to.ts';
+import { getParentPath } from './tree-paths.ts';
 
 export class LocalHostFiles implements HostFiles {
   readonly overlay: string | null;
@@ -40,6 +44,29 @@ export class LocalHostFiles implements HostFiles {
       }
     } catch (error) {
       throw toUnreadableFault(path, error);
+    }
+  }
+
+  async appendInOverlay(path: string, lines: string): Promise<void> {
+    const { overlay } = this;
+    if (overlay === null || !isStrictlyWithin(path, overlay)) throw new Error(`${path} is not in the overlay`);
+    let folder: OpenFolder | null = null;
+    try {
+      folder = (await OpenFolder.openBelow(overlay, getParentPath(relative(overlay, path)), true))!;
+      const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NOFOLLOW;
+      const handle = await open(folder.entryPath(basename(path)), flags | constants.O_NONBLOCK, 0o600);
+      try {
+        // The last line may lack its line break.
+        await handle.writeFile((await handle.stat()).size > 0 ? `\n${lines}` : lines);
+        await handle.sync();
+      } finally {
+        await handle.close();
+      }
+      await folder.sync();
+    } catch (error) {
+      throw asFilesFault(overlay, folder?.locateError(error) ?? error, undefined);
+    } finally {
+      await folder?.close();
     }
   }
 
@@ -80,6 +107,7 @@ export function toHostFileStat(stats: EntryStats): HostFileStat {
   return {
     kind,
     fingerprint: kind === 'file' ? [stats.ino, stats.size, stats.mtimeNs, stats.ctimeNs].join(':') : kind,
+    ...(kind === 'file' ? { changedAtMs: Number(stats.ctimeNs / 1_000_000n) } : {}),
   };
 }
 

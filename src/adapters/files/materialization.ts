@@ -200,6 +200,8 @@ export class Materialization {
       await forEachConcurrently(writes, WRITE_CONCURRENCY, async (write) => {
         await this.#skipIfBlocked([write.file], () => this.#stage(folder, write, staged));
       });
+    } catch (error) {
+      throw folder.locateError(error);
     } finally {
       await folder.close();
     }
@@ -284,6 +286,8 @@ export class Materialization {
       if (staged.every(isNew)) await forEachConcurrently(staged, WRITE_CONCURRENCY, place);
       else for (const entry of staged) await place(entry);
       if (this.#isDurable) await folder.sync();
+    } catch (error) {
+      throw folder.locateError(error);
     } finally {
       await folder.close();
     }

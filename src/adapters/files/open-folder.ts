@@ -1,6 +1,7 @@
 // Resolves names relative to an open directory handle, so a container cannot redirect a write by swapping in a symlink.
 import { constants, existsSync } from 'node:fs';
 import { type FileHandle, lstat, mkdir, open } from 'node:fs/promises';
+import { isStrictlyWithin } from '../../core/paths.ts';
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY;
 const FOLDER_MODE = 0o755;
@@ -24,11 +25,13 @@ export class OpenFolder {
   readonly path: string;
   readonly #handle: FileHandle;
   readonly #base: string;
+  readonly #location: string;
 
-  private constructor(path: string, handle: FileHandle, realPath: string) {
+  private constructor(path: string, handle: FileHandle, location: string) {
     this.path = path;
     this.#handle = handle;
-    this.#base = HAS_PROC_FD ? `/proc/self/fd/${handle.fd}` : realPath;
+    this.#base = HAS_PROC_FD ? `/proc/self/fd/${handle.fd}` : location;
+    this.#location = location;
   }
 
   /** Opens the project folder. Links in its own path are followed, because the operator controls them. */
@@ -53,6 +56,8 @@ export class OpenFolder {
         const child = await parent.#openChild(name, create, onCreate);
         if (child === null) return null;
         folder = child;
+      } catch (error) {
+        throw parent.locateError(error);
       } finally {
         await parent.close();
       }
@@ -68,6 +73,15 @@ export class OpenFolder {
   /** Returns the path of `name` relative to the project folder, for messages. */
   displayPath(name: string): string {
     return this.path === '' ? name : `${this.path}/${name}`;
+  }
+
+  /** Makes the error of a call with an `entryPath` name this folder instead of its descriptor. */
+  locateError(error: unknown): unknown {
+    const failure = error as NodeJS.ErrnoException;
+    if (failure?.syscall === undefined || !failure.path || !isStrictlyWithin(failure.path, this.#base)) return error;
+    failure.message = failure.message.replaceAll(`${this.#base}/`, () => `${this.#location}/`);
+    failure.path = this.#location + failure.path.slice(this.#base.length);
+    return failure;
   }
 
   /** Flushes the directory entries to disk. */
@@ -95,7 +109,7 @@ export class OpenFolder {
           await handle.chmod(FOLDER_MODE);
           await onCreate?.(handle, path);
         }
-        return new OpenFolder(path, handle, this.entryPath(name));
+        return new OpenFolder(path, handle, `${this.#location}/${name}`);
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === 'ENOTDIR' || code === 'ELOOP') {

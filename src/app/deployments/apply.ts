@@ -21,6 +21,8 @@ export interface ApplyInput {
   readonly saved?: SavedPlan | null;
   /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
   readonly withoutData?: boolean;
+  /** Takes over the named stacks even if they lose settings of their running containers. */
+  readonly acceptsLoss?: boolean;
   /** Uninstalls the stacks that were removed from git. */
   readonly prune: boolean;
 }
@@ -53,13 +55,13 @@ export interface ApplyDetails {
 /** The result is null if the commit is rejected. Nothing has changed then, and the plan holds the reason. */
 export async function apply(
   ctx: OperationContext,
-  { stacks, node, saved, withoutData = false, prune }: ApplyInput,
+  { stacks, node, saved, withoutData = false, acceptsLoss = false, prune }: ApplyInput,
   { onPreview, confirm, ...call }: ConfirmedCall<PlanView>,
 ): Promise<Detailed<ApplyResult | null, ApplyDetails>> {
   const options = { withoutData, prune };
   const planned = saved
     ? await revalidatePlan(ctx, saved, options)
-    : await createPlan(ctx, stacks, { ...options, node });
+    : await createPlan(ctx, stacks, { ...options, node, acceptsLoss });
   const view: PlanView = prune ? planned : { ...planned, prunePlan: { ...planned.prunePlan, removable: [] } };
   onPreview(view);
   if (view.rejection) return { result: null, details: { view, summary: null } };

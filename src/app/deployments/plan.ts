@@ -58,6 +58,8 @@ export interface PlanView extends SelectedWork {
 export interface PlanOptions {
   /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
   readonly withoutData?: boolean;
+  /** Takes over the named stacks even if they lose settings of their running containers. */
+  readonly acceptsLoss?: boolean;
   /** If false, undeclared stacks are kept. */
   readonly prune?: boolean;
   /** Leaves out the changes whose deploy window is closed. */
@@ -75,6 +77,7 @@ export async function createPlan(
   stacks: readonly string[] = [],
   {
     withoutData = false,
+    acceptsLoss = false,
     prune = true,
     obeysWindows = MANUAL_POLICY.obeysWindows,
     followsLocalTags = true,
@@ -107,6 +110,7 @@ export async function createPlan(
       undeclared: listUndeclared(snapshot.fleet, inventory),
       // Only naming a stack says that its data may be left behind.
       startsEmpty: withoutData ? stacks : [],
+      acceptsLoss: acceptsLoss ? stacks : [],
     },
     policy,
     withoutData,

@@ -118,6 +118,8 @@ export interface StackDiff {
   readonly warnings: readonly string[];
   /** The warnings about services whose volume is replaced by an empty one. Absent if there are none. */
   readonly leaves?: readonly string[];
+  /** The settings of running containers that a takeover would remove or replace. Absent if there are none. */
+  readonly losses?: readonly string[];
   /** SHA-256 of the stack's observed state. A saved plan is stale when this changes. */
   readonly observedDigest: string;
 }

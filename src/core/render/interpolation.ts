@@ -15,6 +15,10 @@ export const findUnset = (traced: string): string[] => [
   ...new Set(Array.from(traced.matchAll(UNSET), ([, name = '']) => name)),
 ];
 
+export const markUnset = (name: string): string => `\ufdd0${name}\ufdd1`;
+/** Returns the literal texts, with the name of an unset variable between each two. */
+export const splitAtUnset = (traced: string): string[] => traced.split(UNSET);
+
 /** Invalid syntax is kept as it is, for Compose to report. */
 export function interpolate(template: string, lookup: Lookup, depth = 0): string {
   const variable = /\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(?:\}|(:?[-+?])))/g;
@@ -36,7 +40,7 @@ export function interpolate(template: string, lookup: Lookup, depth = 0): string
       else if (operator.endsWith('-') && !isSet) value = argument;
       variable.lastIndex = end + 1;
     }
-    result += template.slice(copied, match.index) + (value ?? `\ufdd0${name}\ufdd1`);
+    result += template.slice(copied, match.index) + (value ?? markUnset(name ?? ''));
     copied = variable.lastIndex;
   }
   return result + template.slice(copied);
@@ -76,6 +80,18 @@ export function evaluateEnvFile(text: string, lookup: Lookup): Map<string, strin
       values.set(name, expand(doubleQuoted.replace(/\\(.)/g, (written, letter: string) => ESCAPES[letter] ?? written)));
   }
   return values;
+}
+
+/** Writes variables so that Compose reads the same values. A raw file cannot hold a line break. */
+export function formatEnvFile(values: ReadonlyMap<string, string>, isRaw: boolean): string {
+  const quote = (value: string): string => {
+    if (isRaw || /^[\w./:@+,=-]*$/.test(value)) return value;
+    return `"${value
+      .replace(/[\\"$]/g, '\\$&')
+      .replaceAll('\n', '\\n')
+      .replaceAll('\r', '\\r')}"`;
+  };
+  return [...values].map(([name, value]) => `${name}=${quote(value)}\n`).join('');
 }
 
 /** The variables of an `env_file` with `format: raw`. */

@@ -187,6 +187,8 @@ export interface Desired {
   readonly hasPrivateEnv?: true;
   /** The env files for interpolation that came from the host. The next resolve stops if one of them is missing. */
   readonly hostDotenvFiles?: readonly string[];
+  /** All env and Compose files that came from the host, by repository path if they have one. Absent in older records. */
+  readonly hostInputs?: readonly string[];
   /** Tracked files that are too large for the project folder, and that the model does not use. */
   readonly omittedFiles?: readonly string[];
   /** Absent when nothing is mounted from the overlay. */

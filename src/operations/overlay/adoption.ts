@@ -1,12 +1,11 @@
-// Refuses to take over containers when their replacements would not see the same data or variables.
+// Refuses to take over containers when their replacements would not see the same data.
 import { join, relative, resolve } from 'node:path';
 import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { isWithin } from '../../core/paths.ts';
 import { listDeclaredMounts } from '../../core/render/mounts/mount-targets.ts';
-import { formatUnset } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
-import type { HostPaths, HostSides } from '../../ports/host-files.ts';
+import type { HostPaths } from '../../ports/host-files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
@@ -16,7 +15,7 @@ import { trackedBelow } from './paths.ts';
 
 const MAX_FILES_SHOWN = 5;
 const MOVE_ON_NODE =
-  'on the node, run `docker compose stop` in the old folder and move the data to the new path; or mount it by its absolute path';
+  'set the `overlay` of the node in windlass.yaml to the old checkout; or on the node, run `docker compose stop` in the old folder and move the data to the new path; or mount it by its absolute path';
 
 interface MountMove {
   readonly from: string;
@@ -39,10 +38,6 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
   if (adopted.length === 0) return null;
   // The old checkout is on the node, even if the controller's overlay has the same path.
   const sides = await deps.hostFiles.getSides?.();
-  const workingDir = adopted.find((container) => !isWithin(container.workingDir, tree))?.workingDir;
-  const lostVariables = workingDir ? await checkDotenv(deps, evaluated, workingDir, tree, sides) : null;
-  if (lostVariables) return lostVariables;
-
   const losses: string[] = [];
   let overlay: string | null = null;
   for (const move of await listMoves(evaluated, adopted, tree)) {
@@ -56,47 +51,6 @@ export async function checkAdoption(deps: Dependencies, evaluated: EvaluatedStac
   return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
     data: { stack: name, ...(sides ? { cure: MOVE_ON_NODE } : useOverlay) },
   });
-}
-
-async function checkDotenv(
-  deps: Dependencies,
-  evaluated: EvaluatedStack,
-  workingDir: string,
-  tree: string,
-  sides: HostSides | null | undefined,
-): Promise<Fault | null> {
-  const { name, stack, resolved } = evaluated;
-  const { hostFiles } = deps;
-  const folder = relative(tree, resolved.desired.projectDir);
-  const dotenv = join(workingDir, '.env');
-  // A Compose client on the controller may have started the project on the node.
-  const host = sides && (await sides.node.stat(dotenv)) ? sides.node : (sides?.controller ?? hostFiles);
-  const previous = await host.stat(dotenv);
-  if (previous?.kind !== 'file' || (await host.inspect(dotenv))?.isEmpty) return null;
-  const isTracked = stack.files.some(({ path }) => path === join(folder, '.env'));
-  if (!isTracked && hostFiles.overlay !== null && (await hostFiles.stat(join(hostFiles.overlay, folder, '.env'))))
-    return null;
-  const unset = formatUnset(resolved.desired);
-  // With `${VERSION:-latest}` nothing is unset, yet the value is lost unless the stack declares its own.
-  const hasOwnValues = Object.keys(stack.vars).length > 0 || (stack.layout.kind === 'compose' && stack.layout.envFiles);
-  if (unset === null && hasOwnValues) return null;
-  if (isTracked) {
-    const query = { location: dotenv, path: join(folder, '.env'), files: stack.files, isWritable: true, host };
-    if ((await findLocalData(deps, query)).length === 0) return null;
-  }
-  const overlay = isTracked || host === sides?.node ? null : findCheckoutRoot(workingDir, folder);
-  const useVars =
-    'set each variable in `vars` ("" for an empty value); for a secret, run `windlass vault set KEY` and use `ref+vault://KEY`';
-  return new Fault(
-    'DATA_NOT_ADOPTED',
-    `${name} was started with ${dotenv}, but Windlass has ${unset ?? 'no source for its values'}`,
-    {
-      data: {
-        stack: name,
-        ...(overlay ? { overlay, cure: `run again with --overlay ${overlay}, or ${useVars}` } : { cure: useVars }),
-      },
-    },
-  );
 }
 
 /** The directory in which `location` has the repository path `path`; null when it is laid out differently. */

@@ -125,6 +125,8 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     composeVersion: () => engine.composeVersion(signal),
     observe: ({ inspect }) => engine.observe({ inspect, signal }),
     observeImages: () => engine.observeImages(signal),
+    // A comparison with the running values would confirm a guess.
+    readSettings: () => Promise.reject(notPreviewed('it takes over running containers')),
     async resolve(input) {
       assertComposeConfined(input, findTree(input.directory));
       // The faster run needs more memory than the limits of a preview allow for.

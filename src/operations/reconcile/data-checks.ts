@@ -4,6 +4,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
+import { checkLosses } from '../takeover/check-losses.ts';
 import { checkNodeChange } from './node-change.ts';
 import type { FleetAccess } from './node-handover.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
@@ -19,13 +20,15 @@ interface NodeFindings {
   readonly conflicts: ReadonlyMap<string, Fault>;
   /** The stacks that the operator allows to start without their data. */
   readonly startsEmpty: readonly string[];
+  /** The stacks that the operator allows to lose settings of their running containers. */
+  readonly acceptsLoss: readonly string[];
 }
 
 export async function findDataFault(
   deps: Dependencies,
   fleet: FleetAccess,
   stack: EvaluatedStack,
-  { leaving, renames, conflicts, startsEmpty }: NodeFindings,
+  { leaving, renames, conflicts, startsEmpty, acceptsLoss }: NodeFindings,
 ): Promise<Fault | null> {
   const { name, diff, attempt, applied, resolved } = stack;
   const needsData = !startsEmpty.includes(name);
@@ -37,6 +40,7 @@ export async function findDataFault(
     secondCopy: () => !conflicts.has(name) && checkSecondCopy(deps, stack, leaving),
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
+    lostSettings: () => !acceptsLoss.includes(name) && checkLosses(deps, stack),
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),
   };

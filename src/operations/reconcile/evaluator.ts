@@ -4,7 +4,7 @@ import type { DiffInput } from '../../core/diff/context.ts';
 import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import {
@@ -35,6 +35,8 @@ import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getTreeDir, withoutOmittedFiles } from '../stack-paths.ts';
+import { recordUnchangedContainers } from '../takeover/keep-containers.ts';
+import { TakeoverReviewer } from '../takeover/review-takeover.ts';
 import { findDataFault } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
@@ -56,6 +58,7 @@ export class StackEvaluator {
   readonly #resolver: Resolver;
   readonly #node: Node;
   readonly #fleet: FleetAccess;
+  readonly #takeovers: TakeoverReviewer;
   /** The controller reconciles stacks one by one, yet their order depends on what the others declare. */
   readonly #projects = new WeakMap<LoadedStack, Desired>();
 
@@ -64,6 +67,7 @@ export class StackEvaluator {
     this.#resolver = resolver;
     this.#node = node;
     this.#fleet = fleet;
+    this.#takeovers = new TakeoverReviewer(deps);
   }
 
   /**
@@ -84,7 +88,9 @@ export class StackEvaluator {
     const outgoing = filterOutgoing(fleetOutgoing, this.#node.name);
     const results: StackEvaluation[] = [];
     const evaluateAll = (group: readonly string[]): Promise<StackEvaluation[]> =>
-      Promise.all(group.map((name) => this.evaluateStack(name, snapshot, index, imageOptions)));
+      Promise.all(
+        group.map(async (name) => this.#reviewTakeover(await this.evaluateStack(name, snapshot, index, imageOptions))),
+      );
     for await (const group of slice(names)) {
       const evaluated = await evaluateAll(group);
       results.push(...evaluated);
@@ -107,7 +113,13 @@ export class StackEvaluator {
       leaving,
     );
     const dataFaults = new Map<string, Fault>();
-    const facts = { leaving, renames, conflicts, startsEmpty: fleetOutgoing.startsEmpty ?? [] };
+    const facts = {
+      leaving,
+      renames,
+      conflicts,
+      startsEmpty: fleetOutgoing.startsEmpty ?? [],
+      acceptsLoss: fleetOutgoing.acceptsLoss ?? [],
+    };
     for (const evaluation of evaluations.filter((candidate) => candidate.kind === 'evaluated')) {
       const fault = await findDataFault(this.#deps, this.#fleet, evaluation, facts);
       if (fault) dataFaults.set(evaluation.name, fault);
@@ -130,6 +142,21 @@ export class StackEvaluator {
         ? { kind: 'refused', name: evaluation.name, stack: evaluation.stack, fault, evaluated: evaluation }
         : evaluation;
     });
+  }
+
+  async #reviewTakeover(evaluation: StackEvaluation): Promise<StackEvaluation> {
+    if (evaluation.kind !== 'evaluated') return evaluation;
+    const { name, stack, index } = evaluation;
+    try {
+      return await this.#takeovers.review(evaluation, async (commit) => {
+        const snapshot = await this.#fleet.reader.read(commit).catch(ignoreCodes('GIT_OBJECT_MISSING'));
+        const earlier = snapshot && (await this.evaluateStack(name, snapshot, index));
+        if (earlier?.kind === 'refused' && isOutageCode(earlier.fault.code)) throw earlier.fault;
+        return earlier?.kind === 'evaluated' ? earlier : null;
+      });
+    } catch (error) {
+      return { kind: 'refused', name, stack, fault: asFault(error, 'COMPOSE_FAILED'), evaluated: evaluation };
+    }
   }
 
   /** A stack that waits for its successor on another node keeps running, so no stack of this node can take over from it. */
@@ -218,6 +245,7 @@ export class StackEvaluator {
       await recordDeclaredVolumes(this.#deps, this.#resolver, name);
       resolved = await this.#resolver.resolve(stack, snapshot);
       await assertSameRuntime(this.#deps, stack, resolved.desired, index);
+      await recordUnchangedContainers(this.#deps, stack, resolved, index);
       const hookErrors = await validateHooks(this.#deps, stack, snapshot, resolved.desired);
       if (hookErrors.length > 0) return { kind: 'invalid', name, diagnostics: hookErrors };
     } catch (error) {

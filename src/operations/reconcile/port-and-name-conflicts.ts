@@ -29,6 +29,8 @@ export interface OutgoingStacks {
   readonly quiesced?: readonly Applied[];
   /** The new stacks that the operator starts without the data that they have on another node. */
   readonly startsEmpty?: readonly string[];
+  /** The stacks that the operator takes over although settings of their running containers are lost. */
+  readonly acceptsLoss?: readonly string[];
 }
 
 export const NO_OUTGOING_STACKS: OutgoingStacks = { pruned: [], undeclared: [] };

@@ -1,6 +1,7 @@
 // Reports variables that are unset or have no effect.
 import { resolve } from 'node:path';
 import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
+import type { ComposeJson } from '../../core/render/project-context.ts';
 import { formatUnset } from '../../core/state/desired.ts';
 import type { UnsetMount } from './inputs/stage-inputs.ts';
 import type { Resolution } from './resolution.ts';
@@ -27,6 +28,13 @@ export function warnAboutIgnoredVars(resolution: Resolution, vars: Readonly<Reco
 export const describeUnset = ({ unsetAliases }: Resolution, names: Iterable<string>): string[] =>
   [...new Set(Array.from(names, (name) => unsetAliases.get(name) ?? name))].sort();
 
+/** The variables that are listed without a value, as in `environment: [NAME]`, and that nothing sets. */
+function listPassedThrough(model: string): readonly string[] {
+  const services = Object.values<ComposeJson>(JSON.parse(model).services ?? {});
+  const variables = services.flatMap((service) => Object.entries({ ...service?.build?.args, ...service?.environment }));
+  return [...new Set(variables.flatMap(([name, value]) => (value === null ? name : [])))].sort();
+}
+
 /** Blocks the stack if an unset variable changed a bind source of `model`, and warns otherwise. */
 export function checkUnsetVariables(resolution: Resolution, model: string, mounts: readonly UnsetMount[]): void {
   const binds = mounts.length === 0 ? [] : listUsedPaths(model).filter(({ kind }) => kind === 'bind');
@@ -40,6 +48,13 @@ export function checkUnsetVariables(resolution: Resolution, model: string, mount
         place,
       });
   }
+  const passedThrough = listPassedThrough(model);
+  if (passedThrough.length > 0)
+    resolution.warn({
+      code: 'COMPOSE_VARIABLE_UNSET',
+      summary: `no value for ${passedThrough.join(', ')}: Windlass passes nothing on from its own environment`,
+      help: SET_VARIABLE_HELP,
+    });
   if (resolution.unset.size === 0) return;
   resolution.desiredFields = { ...resolution.desiredFields, unset: describeUnset(resolution, resolution.unset) };
   resolution.warn({

@@ -92,10 +92,14 @@ export async function runPipeline(
     versionlessInputDigest,
     JSON.stringify([[...resolution.fingerprints].sort(), Object.entries(marks).sort(), resolution.desiredFields]),
   );
+  const hostInputs = [...resolution.hostFiles.values()]
+    .filter(({ kind }) => kind === 'env' || kind === 'compose')
+    .map(({ path, repositoryPath }) => repositoryPath ?? path);
   const desired = carryDigests(
     {
       ...maskFields(translated?.desired ?? unmasked, [...resolution.maskedValues], identity.salt),
       ...resolution.desiredFields,
+      ...(hostInputs.length > 0 ? { hostInputs } : {}),
       versionlessDigest,
     },
     [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)].flatMap((before) => before ?? []),

@@ -6,6 +6,7 @@ import { type Hashes, hashProject, hashWithIds } from '../../../src/core/render/
 import { parseRawJson, toJs } from '../../../src/core/render/raw-json.ts';
 import type { Resources } from '../../../src/core/state/desired.ts';
 import type { ContainerDetail } from '../../../src/core/state/observed.ts';
+import { readServiceSettings } from '../../../src/core/takeover/settings.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { UpInput } from '../../../src/ports/container-engine.ts';
 import { getServiceImage } from './compose-config.ts';
@@ -261,6 +262,7 @@ function ensureService(
         [imageLabel]: imageId,
       },
       command: buildCommand(service),
+      settings: readServiceSettings(model, name),
       networks: Object.entries<Loose>(service.networks ?? {}).map(([key, use]) => {
         const network = networks.get(key)!;
         return { name: network.name, id: network.id, aliases: [containerName, name, ...(use?.aliases ?? [])] };

@@ -200,6 +200,13 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           ),
       ),
 
+    readSettings: (id, signal) =>
+      call({ method: 'observe', mutating: false, target: `settings of ${id}`, signal }, () => {
+        const spec = engine.containers.get(id)?.spec;
+        if (!spec) throw new Fault('ENGINE_REFUSED', `No such container: ${id}`, { data: { status: 404 } });
+        return { container: spec.settings ?? { image: spec.image }, image: {} };
+      }),
+
     observeImages: (signal) =>
       call({ method: 'observe', mutating: false, target: 'images', signal }, () => listImages(engine)),
 

@@ -4,6 +4,7 @@ import { composeLabel } from '../../../src/adapters/docker/api/objects.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import type { Resources } from '../../../src/core/state/desired.ts';
 import type { ContainerDetail, ContainerState, ObservedContainer } from '../../../src/core/state/observed.ts';
+import type { ContainerSettings } from '../../../src/core/takeover/settings.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { LogLine } from '../../../src/ports/container-engine.ts';
 import { type Behaviour, readScript } from './behaviour.ts';
@@ -28,6 +29,8 @@ export interface ContainerSpec {
   readonly resources: Resources;
   readonly hasHealthcheck: boolean;
   readonly autoRemove?: true;
+  /** Absent for a container that a test created without Compose. */
+  readonly settings?: ContainerSettings;
   readonly shares?: ContainerDetail['shares'];
 }
 

@@ -63,7 +63,9 @@ export function routeFilePorts(
   const hostFiles: HostFiles = {
     overlay: local.hostFiles.overlay,
     allowedDirectories: local.hostFiles.allowedDirectories,
-    ...(nodeOverlay === undefined ? {} : { isOverlayOnNode: true }),
+    ...(nodeOverlay === undefined
+      ? { appendInOverlay: async (path, lines) => local.hostFiles.appendInOverlay?.(path, lines) }
+      : { isOverlayOnNode: true }),
     read: async (path, maxBytes) =>
       nodeOverlay !== undefined && isInNodeOverlay(path) && !(await isShared('read'))
         ? remote.hostFiles.readBelow(nodeOverlay, path, maxBytes)

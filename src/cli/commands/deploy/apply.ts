@@ -30,6 +30,10 @@ export const command: Command = {
       type: 'boolean',
       help: 'deploy new stacks without waiting for their approved restore, and named ones without the data on their former node or runtime',
     },
+    'accept-loss': {
+      type: 'boolean',
+      help: 'take over the named stacks even if their running containers lose the settings that the plan lists',
+    },
     'no-prune': { type: 'boolean', help: 'do not uninstall stacks that were removed from git' },
     verbose: VERBOSE_FLAG,
   },
@@ -39,9 +43,14 @@ export const command: Command = {
     const node = textFlag(flags, 'node');
     if (targets.saved && node !== undefined)
       throw new UsageError('cannot select a node when applying a saved plan; pass --node to `windlass plan` instead');
+    const acceptsLoss = flags['accept-loss'] === true;
+    if (acceptsLoss && targets.stacks.length === 0)
+      throw new UsageError(
+        '--accept-loss applies only to named stacks\n  help     run `windlass apply STACK --accept-loss`',
+      );
     const app = await openApp();
     const { result, details } = await app.deployments.apply(
-      { ...targets, node, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
+      { ...targets, node, acceptsLoss, withoutData: flags['without-data'] === true, prune: !flags['no-prune'] },
       {
         ...call,
         progress: await createProgressObserver(io, flags),

@@ -38,6 +38,15 @@ export interface StagedInputs {
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
   readonly sourceTexts: readonly string[] | undefined;
+  /** The definitions of each service as they are written, in the order in which Compose merges them. */
+  readonly services: ReadonlyMap<string, readonly Pick<ServicePart, 'fields' | 'lookup'>[]>;
+  readonly serviceEnvFiles: ReadonlyMap<string, readonly ServiceEnvFile[]>;
+}
+
+interface ServiceEnvFile {
+  readonly reference: FileReference;
+  /** Null if the file does not exist. */
+  readonly values: ReadonlyMap<string, string> | null;
 }
 
 interface Scope {
@@ -75,6 +84,7 @@ class InputWalker {
   readonly #services = new Map<string, ServicePart[]>();
   readonly #unsetMounts: UnsetMount[] = [];
   readonly #literalEnvFiles = new Map<string, readonly FileReference[]>();
+  readonly #serviceEnvFiles = new Map<string, readonly ServiceEnvFile[]>();
   readonly #texts: string[] = [];
   #hasRemoteFiles = false;
   #visits = 0;
@@ -107,14 +117,16 @@ class InputWalker {
       ? layout.profiles
       : withoutUnset(lookup('COMPOSE_PROFILES') ?? '').split(/\s*,\s*/);
     for (const [name, parts] of this.#services) {
-      let references: readonly FileReference[] = [];
+      let files: readonly ServiceEnvFile[] = [];
       for (const part of parts) {
         await this.#stageLabelFiles(part);
         if (!isActive(parts, profiles)) continue;
         this.#traceMounts(part);
         const isReset = 'env_file' in part.fields && asList(part.fields.env_file).length === 0;
-        references = isReset ? [] : [...references, ...(await this.#stageEnvFiles(part))];
+        files = isReset ? [] : [...files, ...(await this.#stageEnvFiles(part))];
       }
+      this.#serviceEnvFiles.set(name, files);
+      const references = files.map(({ reference }) => reference);
       if (references.some(({ prefersRaw, isRaw }) => prefersRaw && isRaw)) this.#literalEnvFiles.set(name, references);
     }
     return {
@@ -122,6 +134,8 @@ class InputWalker {
       unsetMounts: this.#unsetMounts,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
+      services: this.#services,
+      serviceEnvFiles: this.#serviceEnvFiles,
     };
   }
 
@@ -230,8 +244,8 @@ class InputWalker {
     return [...inherited, { ...scope, document, name, fields, place }];
   }
 
-  async #stageEnvFiles(part: ServicePart): Promise<readonly FileReference[]> {
-    const references: FileReference[] = [];
+  async #stageEnvFiles(part: ServicePart): Promise<readonly ServiceEnvFile[]> {
+    const files: ServiceEnvFile[] = [];
     const values = new Map<string, string>();
     for (const [index, item] of asList(part.fields.env_file).entries()) {
       const { path, required, format } = expandShort(item, 'path');
@@ -249,9 +263,9 @@ class InputWalker {
       for (const [name, value] of file?.values ?? []) values.set(name, value);
       const isLiteral = file !== null && file.literalVariables.length > 0;
       if (isLiteral) warnAboutLiteralValues(this.#resolution, reference, file.literalVariables);
-      references.push(isLiteral ? { ...reference, isRaw: true } : reference);
+      files.push({ reference: isLiteral ? { ...reference, isRaw: true } : reference, values: file?.values ?? null });
     }
-    return references;
+    return files;
   }
 
   async #stageLabelFiles(part: ServicePart): Promise<void> {

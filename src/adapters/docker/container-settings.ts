@@ -1,0 +1,108 @@
+// Reads the settings of a container and of its image, in the terms of a Compose file.
+import { type ContainerSettings, parseVariables, type RunningSettings } from '../../core/takeover/settings.ts';
+import type { ApiClient } from './api/client.ts';
+import { containerPath } from './state-reader.ts';
+
+type List = readonly string[] | null;
+
+interface ApiConfig {
+  readonly Image?: string;
+  readonly Cmd?: List;
+  readonly Entrypoint?: List;
+  readonly Env?: List;
+  readonly Labels?: Readonly<Record<string, string>> | null;
+  readonly User?: string;
+  readonly WorkingDir?: string;
+  readonly Hostname?: string;
+  readonly Healthcheck?: { readonly Test?: List } | null;
+}
+
+interface ApiEndpoint {
+  readonly Aliases?: List;
+  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null;
+}
+
+interface ApiSettings {
+  readonly Image: string;
+  readonly Config: ApiConfig;
+  readonly HostConfig: {
+    readonly NetworkMode?: string;
+    readonly UTSMode?: string;
+    readonly PortBindings?: Readonly<Record<string, readonly { HostIp?: string; HostPort?: string }[] | null>> | null;
+    readonly ExtraHosts?: List;
+    readonly Dns?: List;
+    readonly CapAdd?: List;
+    readonly CapDrop?: List;
+    readonly GroupAdd?: List;
+    readonly Devices?: readonly { readonly PathOnHost: string }[] | null;
+    readonly DeviceRequests?: readonly unknown[] | null;
+    readonly Sysctls?: Readonly<Record<string, string>> | null;
+    readonly Privileged?: boolean;
+    readonly ReadonlyRootfs?: boolean;
+  };
+  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, ApiEndpoint | null>> | null };
+}
+
+export async function readSettings(client: ApiClient, id: string, signal?: AbortSignal): Promise<RunningSettings> {
+  const api = await client.json<ApiSettings>({ method: 'GET', path: containerPath(id, '/json'), signal });
+  const { Config: config, HostConfig: host } = api;
+  const shortId = id.slice(0, 12);
+  const isShared = host.NetworkMode?.startsWith('container:') ?? false;
+  const hasOwnHostname = !isShared && host.NetworkMode !== 'host' && host.UTSMode !== 'host';
+  const networks = Object.entries(api.NetworkSettings?.Networks ?? {}).map(([name, endpoint]) => [
+    name,
+    {
+      aliases: endpoint?.Aliases?.filter((alias) => alias !== shortId && alias !== config.Hostname),
+      ipv4_address: endpoint?.IPAMConfig?.IPv4Address,
+      ipv6_address: endpoint?.IPAMConfig?.IPv6Address,
+    },
+  ]);
+  const container: ContainerSettings = {
+    ...toSettings(config),
+    image: config.Image,
+    // The engine's default is the container's ID, which a container that was copied from another one keeps.
+    hostname: hasOwnHostname && !/^[0-9a-f]{12}$/.test(config.Hostname ?? '') ? config.Hostname : undefined,
+    network_mode: isShared ? host.NetworkMode : undefined,
+    networks: Object.fromEntries(networks),
+    ports: Object.entries(host.PortBindings ?? {}).flatMap(([port, bindings]) => {
+      const [target = '', protocol] = port.split('/');
+      return (bindings ?? []).map(({ HostIp, HostPort }) => ({
+        host_ip: HostIp,
+        published: HostPort,
+        target,
+        protocol,
+      }));
+    }),
+    extra_hosts: host.ExtraHosts ?? [],
+    dns: host.Dns ?? [],
+    cap_add: host.CapAdd ?? [],
+    cap_drop: host.CapDrop ?? [],
+    group_add: host.GroupAdd ?? [],
+    devices: host.Devices?.map(({ PathOnHost }) => PathOnHost),
+    hasGpus: Boolean(host.DeviceRequests?.length),
+    sysctls: host.Sysctls ?? {},
+    privileged: host.Privileged,
+    read_only: host.ReadonlyRootfs,
+  };
+  return { container, image: toSettings(await readImageConfig(client, [api.Image, config.Image ?? ''], signal)) };
+}
+
+/** The containerd store drops an image when its tag moves. The tag's new image is then the closest that is left. */
+async function readImageConfig(client: ApiClient, names: readonly string[], signal?: AbortSignal): Promise<ApiConfig> {
+  for (const name of names.filter(Boolean)) {
+    const path = `/images/${encodeURIComponent(name)}/json`;
+    const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
+    if (status !== 404) return (JSON.parse(body.toString()) as { Config?: ApiConfig | null }).Config ?? {};
+  }
+  return {};
+}
+
+const toSettings = (config: ApiConfig): ContainerSettings => ({
+  command: config.Cmd,
+  entrypoint: config.Entrypoint,
+  healthcheck: { test: config.Healthcheck?.Test ?? undefined },
+  environment: parseVariables(config.Env ?? []),
+  labels: config.Labels ?? {},
+  user: config.User,
+  working_dir: config.WorkingDir,
+});

@@ -1,0 +1,131 @@
+// Compares a running container with its successor, field by field. Whatever is removed or replaced is lost.
+import { resolve } from 'node:path';
+import type { FieldChange } from '../diff/change.ts';
+import type { ComposeJson } from '../render/project-context.ts';
+import { classifyValue } from '../render/secrets/private-values.ts';
+import type { DesiredService, Resources } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { flattenSettings, ITEM_SEPARATOR, type RunningSettings, readServiceSettings } from './settings.ts';
+
+export interface Difference {
+  /** With secrets masked. */
+  readonly field: FieldChange;
+  /** Names what is lost, without its value. Null if nothing is. */
+  readonly loss: string | null;
+}
+
+export interface Successor {
+  readonly model: ComposeJson;
+  readonly service: DesiredService;
+  /** The service's image, under whatever name, is the one that the container runs. */
+  readonly hasSameImage: boolean;
+}
+
+const MASK = '(secret)';
+const FREE_TEXT = /^(?:environment\.|labels\.|command$|entrypoint$|healthcheck\.)/;
+const SECRET_NAME = /pass|pwd|secret|token|key|credential|auth|private|dsn|url|salt|(?:\b|_)(?:pw|pin)$/i;
+
+export function compareContainer(
+  container: ObservedContainer,
+  running: RunningSettings,
+  { model, service, hasSameImage }: Successor,
+): Difference[] {
+  const wanted = readServiceSettings(model, service.name);
+  const [before, defaults, after] = [running.container, running.image, wanted].map(flattenSettings) as [
+    Map<string, string>,
+    Map<string, string>,
+    Map<string, string>,
+  ];
+  // A new entrypoint discards the image's command.
+  if (wanted.entrypoint) defaults.delete('command');
+  if (hasSameImage || service.build || isSameImageName(before.get('image') ?? '', service.image))
+    for (const fields of [before, after]) fields.delete('image');
+  before.set('container_name', container.name);
+  after.set('container_name', service.containerName ?? `${container.project}-${service.name}-${container.number}`);
+  // Every container can be reached by these names.
+  for (const fields of [before, after])
+    for (const [key, alias] of fields)
+      if (key.includes(`.aliases${ITEM_SEPARATOR}`) && [container.name, service.name].includes(alias))
+        fields.delete(key);
+  if (container.detail) {
+    addResources(before, container.detail.resources);
+    addResources(after, service.resources);
+  }
+  const differences: Difference[] = [];
+  for (const key of [...new Set([...before.keys(), ...after.keys()])].sort()) {
+    const [old, next] = [before.get(key), after.get(key) ?? defaults.get(key)];
+    if (old === next) continue;
+    const [path = '', item] = key.split(ITEM_SEPARATOR);
+    const isLost = Boolean(old) && (old !== defaults.get(key) || next === '');
+    const field = maskField(service, { path, before: old ?? null, after: next ?? null });
+    differences.push({ field, loss: isLost ? (item === undefined ? path : `${path} ${field.before}`) : null });
+  }
+  return differences;
+}
+
+/** Windlass names an image by its ID once its tag has moved. */
+function isSameImageName(running: string, wanted: string): boolean {
+  const normalize = (name: string): string =>
+    name.replace(/^(?:docker\.io\/)?(?:library\/)?/, '').replace(/:latest$/, '');
+  return running.startsWith('sha256:') || normalize(running) === normalize(wanted);
+}
+
+function addResources(fields: Map<string, string>, { restart, memoryBytes, nanoCpus }: Resources): void {
+  if (restart !== 'no') fields.set('restart', restart);
+  if (memoryBytes > 0) fields.set('mem_limit', String(memoryBytes));
+  // Compose passes the number of CPUs through a 32-bit float.
+  if (nanoCpus > 0) fields.set('cpus', String(Math.round(nanoCpus / 1e6) / 1e3));
+}
+
+/** No redaction knows the values of a running container, so free text is shown only if it is recognizably a setting. */
+function maskField({ fields }: DesiredService, { path, before, after }: FieldChange): FieldChange {
+  const isSecret = Object.entries(fields).some(
+    ([key, value]) => value.startsWith('~') && (key === path || key.startsWith(`${path}.`)),
+  );
+  const isSetting = !FREE_TEXT.test(path) || (!SECRET_NAME.test(path) && classifyValue('', before ?? '') === 'none');
+  const mask = (value: string | null, isHidden: boolean): string | null =>
+    value === '' ? '""' : value !== null && isHidden ? MASK : value;
+  return { path, before: mask(before, isSecret || !isSetting), after: mask(after, isSecret) };
+}
+
+export interface MountChange {
+  readonly target: string;
+  /** A host path or the name of a volume. Null if nothing is mounted there. */
+  readonly from: string | null;
+  readonly to: string | null;
+  readonly wasReadOnly: boolean;
+  readonly isReadOnly: boolean;
+}
+
+/** Anonymous volumes are left out, because a new container inherits them. */
+export function compareMounts(container: ObservedContainer, { model, service }: Successor): MountChange[] {
+  const definition = model.services[service.name];
+  const wanted = new Map<string, { readonly source: string; readonly isReadOnly: boolean }>();
+  for (const { type, source, target, read_only: isReadOnly = false } of definition.volumes ?? [])
+    if (source && (type === 'bind' || type === 'volume'))
+      wanted.set(resolve(target), {
+        source: type === 'bind' ? resolve(source) : (model.volumes?.[source]?.name ?? source),
+        isReadOnly,
+      });
+  for (const [kind, folder] of Object.entries({ configs: '/', secrets: '/run/secrets' }))
+    for (const { source, target = source } of definition[kind] ?? []) {
+      const file = model[kind]?.[source]?.file;
+      if (file) wanted.set(resolve(folder, target), { source: resolve(file), isReadOnly: true });
+    }
+  const inherits = Boolean(definition.volumes_from?.length || definition.use_api_socket);
+  const running = new Map(
+    container.mounts
+      .filter(({ kind, name }) => kind === 'bind' || (kind === 'volume' && !/^(?:[0-9a-f]{64})?$/.test(name)))
+      .filter(({ destination }) => !inherits || wanted.has(resolve(destination)))
+      .map(({ kind, name, source, destination, isReadOnly = false }) => [
+        resolve(destination),
+        { source: kind === 'bind' ? resolve(source) : name, isReadOnly },
+      ]),
+  );
+  return [...new Set([...running.keys(), ...wanted.keys()])].sort().flatMap((target) => {
+    const [old, next] = [running.get(target), wanted.get(target)];
+    if (old?.source === next?.source && old?.isReadOnly === next?.isReadOnly) return [];
+    const [wasReadOnly, isReadOnly] = [old?.isReadOnly ?? false, next?.isReadOnly ?? false];
+    return [{ target, from: old?.source ?? null, to: next?.source ?? null, wasReadOnly, isReadOnly }];
+  });
+}

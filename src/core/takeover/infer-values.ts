@@ -1,0 +1,78 @@
+// Works out the values that a project's variables had, by matching its Compose files against the running containers.
+import { findUnset, interpolate, type Lookup, markUnset, splitAtUnset, withoutUnset } from '../render/interpolation.ts';
+import { encodeToken, replaceTokens } from '../render/secrets/token.ts';
+
+export interface Template {
+  /** As written in a Compose file. */
+  readonly text: string;
+  readonly lookup: Lookup;
+  /** What it may have become in the container. */
+  readonly candidates: readonly string[];
+}
+
+/** A noncharacter that keeps an unknown variable from being replaced with its default. */
+const NOT_EMPTY = '\ufdd2';
+/** Compose sets these itself. */
+const BUILT_IN: ReadonlySet<string> = new Set(['PWD', 'HOME', 'COMPOSE_PROJECT_NAME']);
+
+/**
+ * Returns the values with which the templates give what runs, by the name of a variable or the token of a secret that
+ * `secrets` lacks. A value that the containers do not determine is left out.
+ */
+export function inferValues(templates: readonly Template[], secrets: ReadonlyMap<string, string>): Map<string, string> {
+  const found = new Map<string, string>();
+  const expand = ({ text, lookup }: Template, isUnknown: (name: string) => boolean): string => {
+    const read: Lookup = (name) => found.get(name) ?? (isUnknown(name) ? markUnset(name) + NOT_EMPTY : lookup(name));
+    const traced = interpolate(text, read).replaceAll(NOT_EMPTY, '');
+    return splitAtUnset(replaceTokens(traced, (ref) => secrets.get(ref) ?? markUnset(encodeToken(ref))))
+      .map((part, index) => (index % 2 === 0 ? part : (found.get(part) ?? markUnset(part))))
+      .join('');
+  };
+  // A variable that has a value is suspected last. Each round is repeated, because one value can settle another.
+  for (const suspectsAll of [false, false, true, true])
+    for (const template of templates) {
+      if (template.candidates.includes(withoutUnset(expand(template, () => false)))) continue;
+      const pattern = expand(
+        template,
+        (name) => !BUILT_IN.has(name) && (suspectsAll || template.lookup(name) === undefined),
+      );
+      if (findUnset(pattern).length === 0) continue;
+      const matches = template.candidates.flatMap((text) => match(splitAtUnset(pattern), text) ?? []);
+      if (new Set(matches.map((values) => JSON.stringify([...values]))).size !== 1) continue;
+      for (const [name, value] of matches[0] ?? []) {
+        const current = expand({ ...template, text: `\${${name}}` }, () => false);
+        if (value !== '' && value !== current) found.set(name, value);
+      }
+    }
+  return found;
+}
+
+/** `parts` are literal texts with the names between them. Null unless there is exactly one way to split the text. */
+function match(parts: readonly string[], text: string): ReadonlyMap<string, string> | null {
+  const [prefix = '', suffix = ''] = [parts[0], parts.at(-1)];
+  if (text.length < prefix.length + suffix.length || !text.startsWith(prefix) || !text.endsWith(suffix)) return null;
+  const middle = text.slice(prefix.length, text.length - suffix.length);
+  const separators = parts.slice(1, -1).filter((_, index) => index % 2 === 1);
+  const starts: number[] = [];
+  let from = 0;
+  for (const separator of separators) {
+    const start = middle.indexOf(separator, from);
+    if (start < 0 || separator === '') return null;
+    starts.push(start);
+    from = start + separator.length;
+  }
+  // The split is the only one if the search from the end gives the same.
+  let to = middle.length;
+  for (const [index, separator] of [...separators.entries()].reverse()) {
+    to = middle.lastIndexOf(separator, to - separator.length);
+    if (to !== starts[index]) return null;
+  }
+  const values = new Map<string, string>();
+  for (const [index, name] of parts.filter((_, position) => position % 2 === 1).entries()) {
+    const begin = (starts[index - 1] ?? 0) + (separators[index - 1]?.length ?? 0);
+    const value = middle.slice(begin, starts[index]);
+    if ((values.get(name) ?? value) !== value) return null;
+    values.set(name, value);
+  }
+  return values;
+}

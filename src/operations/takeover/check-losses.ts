@@ -1,0 +1,57 @@
+// Refuses a deploy that would lose settings of the running containers, and says how to keep them.
+import { join, relative, resolve } from 'node:path';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir } from '../stack-paths.ts';
+import { listLostFiles } from './review-takeover.ts';
+
+const MAX_LOSSES_SHOWN = 10;
+
+/** Returns DATA_NOT_ADOPTED if the review found a loss. */
+export async function checkLosses(deps: Dependencies, evaluated: EvaluatedStack): Promise<Fault | null> {
+  const { name, diff } = evaluated;
+  const { losses = [] } = diff;
+  if (losses.length === 0) return null;
+  const more = losses.length > MAX_LOSSES_SHOWN ? ` and ${losses.length - MAX_LOSSES_SHOWN} more` : '';
+  const cures = [
+    ...(await suggestSources(deps, evaluated)),
+    `to keep missing variables, run \`windlass stack save-values ${name}\`, or declare them in \`vars\` and with \`windlass vault set KEY\``,
+    `to go ahead, run \`windlass apply ${name} --accept-loss\``,
+  ];
+  return new Fault(
+    'DATA_NOT_ADOPTED',
+    `${name} runs with settings that it would lose: ${losses.slice(0, MAX_LOSSES_SHOWN).join(', ')}${more}`,
+    { data: { stack: name, cure: cures.join('; ') } },
+  );
+}
+
+/** Names the files from which the containers were made, where the stack does not use them. */
+async function suggestSources(deps: Dependencies, evaluated: EvaluatedStack): Promise<readonly string[]> {
+  const { name, stack, resolved, index } = evaluated;
+  const lost = listLostFiles(evaluated);
+  if (lost.length > 0) return [`put back ${lost.join(', ')}, which the last deploy read from the host`];
+  const tree = getTreeDir(deps.settings.stateDir, name);
+  const foreign = listProjectContainers(index, resolved.desired.project).filter(
+    ({ workingDir }) => workingDir !== '' && !isWithin(workingDir, tree),
+  );
+  const workingDir = foreign[0]?.workingDir;
+  if (workingDir === undefined || stack.layout.kind !== 'compose') return [];
+  const { directory, files } = stack.layout;
+  const cures: string[] = [];
+  const started = foreign.flatMap(({ labels }) => labels['com.docker.compose.project.config_files']?.split(',') ?? []);
+  const used = [...new Set(started)].filter((path) => path.startsWith('/')).map((path) => relative(workingDir, path));
+  if (used.some((path) => !files.includes(join(directory, path))))
+    cures.push(`it was started from ${used.join(', ')}: list them under \`files\` in stack.yaml`);
+  const root = resolve(workingDir, relative(`/${directory}`, '/'));
+  if (join(root, directory) !== workingDir || root === deps.hostFiles.overlay) return cures;
+  const sides = await deps.hostFiles.getSides?.().catch(() => null);
+  // The old checkout may be closed to this user, which must not hide the refusal.
+  if (await (sides?.node ?? deps.hostFiles).stat(join(workingDir, '.env')).catch(() => null))
+    cures.push(
+      `to use its .env, ${sides ? `set \`nodes.${stack.node}.overlay\` to ${root}` : `run again with --overlay ${root}`}`,
+    );
+  return cures;
+}

@@ -1,0 +1,149 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { listSwarmLosses } from '../../../src/core/takeover/swarm-losses.ts';
+import { memoryFolder } from '../../sim/memory-folder.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const image = 'windlass-test/busybox:1';
+let sim: SimEnvironment;
+let checkout: string;
+
+function push(services: Record<string, object>): void {
+  const withImages = Object.entries(services).map(([name, service]) => [name, { image, ...service }]);
+  sim.source.push({
+    'shop/compose.yaml': JSON.stringify({ services: Object.fromEntries(withImages) }),
+    'shop/stack.yaml': '{ apiVersion: windlass/v1, kind: Stack, adopt: true }',
+  });
+}
+
+/** Starts the services as `docker compose up` in the checkout would. */
+async function start(services: Record<string, object>): Promise<void> {
+  push(services);
+  const [stack] = await sim.evaluate();
+  if (stack?.kind !== 'evaluated') throw new Error('the stack cannot be resolved');
+  const input = { project: 'shop', projectDir: join(checkout, 'shop'), model: await stack.resolved.model() };
+  const { signal } = new AbortController();
+  await sim.run(sim.deps.engine.up({ ...input, services: Object.keys(services), forceRecreate: false, signal }));
+}
+
+async function listLosses(): Promise<readonly string[] | undefined> {
+  const [stack] = await sim.evaluate();
+  if (stack?.kind === 'evaluated') return stack.diff.losses;
+  expect(stack).toMatchObject({ fault: { code: 'DATA_NOT_ADOPTED' } });
+  return stack?.kind === 'refused' ? stack.evaluated?.diff.losses : undefined;
+}
+
+function loseState(): void {
+  sim.deps.store.close();
+  for (const file of ['windlass.db', 'windlass.db-wal', 'windlass.db-shm'])
+    rmSync(join(sim.dir, file), { force: true });
+  sim.crash();
+  expect(sim.deps.store.applied('shop')).toBeNull();
+}
+
+beforeEach(() => {
+  checkout = mkdtempSync(join(memoryFolder(), 'wlt-takeover-'));
+  mkdirSync(join(checkout, 'shop'));
+  sim = new SimEnvironment();
+});
+afterEach(() => {
+  sim.dispose();
+  rmSync(checkout, { recursive: true });
+});
+
+describe('a project of another tool', () => {
+  it.each([
+    [{ environment: { A: 'one' } }, { environment: { A: '' } }, 'environment.A'],
+    [{ labels: { route: 'shop' } }, {}, 'labels.route'],
+    [{ command: ['sleep', '1d'] }, { command: ['sleep', '2d'] }, 'command'],
+    [{ ports: ['8080:80'] }, { ports: ['80:80'] }, 'ports 8080:80'],
+    [{ container_name: 'store' }, {}, 'container_name'],
+    [{ restart: 'always' }, {}, 'restart'],
+    [{ volumes: ['/etc/ssl:/ssl:ro'] }, {}, 'volumes./ssl'],
+    [{ volumes: ['/etc:/conf:ro'] }, { volumes: ['/usr:/conf:ro'] }, 'volumes./conf'],
+  ])('that runs with %j is refused for %j', async (running, declared, loss) => {
+    await start({ web: running });
+    push({ web: declared });
+    expect(await listLosses()).toEqual([`${loss} of web`]);
+  });
+
+  it('is refused without one of its services or replicas', async () => {
+    await start({ web: { deploy: { replicas: 2 } }, front: {} });
+    push({ web: {} });
+    expect(await listLosses()).toEqual(['the replica shop-web-2', 'the service front']);
+  });
+
+  it('may gain settings, and lose the labels of its former manager', async () => {
+    await start({ web: { labels: { 'cd.doco.version': '1' }, environment: { A: '' } } });
+    push({ web: { environment: { A: 'one', B: 'two' }, ports: ['80:80'] } });
+    expect(await listLosses()).toBeUndefined();
+  });
+
+  it('shows settings in the plan, but no value that may be secret', async () => {
+    await start({ web: { environment: { TZ: 'Europe/Berlin', HOST: 'hunter22', PIN: '4711' } } });
+    push({ web: { environment: { TZ: 'UTC', HOST: 'db' } } });
+    const fields = [
+      { path: 'environment.HOST', before: '(secret)', after: 'db' },
+      { path: 'environment.PIN', before: '(secret)', after: null },
+      { path: 'environment.TZ', before: 'Europe/Berlin', after: 'UTC' },
+    ];
+    expect(await sim.evaluate()).toMatchObject([{ evaluated: { diff: { changes: [{ fields }] } } }]);
+  });
+});
+
+describe("Windlass's own containers", () => {
+  const declare = (release: string): void => push({ web: { environment: { A: '$VALUE', RELEASE: release } } });
+
+  beforeEach(async () => {
+    writeFileSync(join(checkout, 'shop/.env'), 'VALUE=one');
+    writeFileSync(join(checkout, 'shop/compose.override.yaml'), 'services: { web: { labels: { host: attic } } }');
+    sim.useOverlay(checkout);
+    declare('1');
+    expect((await sim.apply())?.failures).toEqual(new Map());
+  });
+
+  it('follow git after the state was lost', async () => {
+    loseState();
+    expect(await sim.evaluate()).toMatchObject([{ kind: 'evaluated', diff: { changes: [] } }]);
+    declare('2');
+    expect(await listLosses()).toBeUndefined();
+  });
+
+  it('are refused if their .env was lost with the state', async () => {
+    loseState();
+    rmSync(join(checkout, 'shop/.env'));
+    expect(await listLosses()).toEqual(['environment.A of web']);
+  });
+
+  it('are refused if an override file was lost', async () => {
+    rmSync(join(checkout, 'shop/compose.override.yaml'));
+    expect(await listLosses()).toEqual(['labels.host of web']);
+  });
+});
+
+it('counts only removed and replaced settings of a Swarm service as lost', () => {
+  const spec = (container: object) => ({
+    Name: 'web',
+    TaskTemplate: { ContainerSpec: { Image: image, ...container } },
+  });
+  const running = spec({ Env: ['A=one', 'EMPTY='], Mounts: [{ Type: 'bind', Source: '/srv/conf', Target: '/conf' }] });
+  const wanted = spec({ Configs: [{ ConfigName: 'conf', File: { Name: '/conf/app.ini' } }] });
+  const fields = [
+    ['environment.A', '(secret)', null],
+    ['environment.EMPTY', '(secret)', 'set'],
+    ['environment.NEW', null, 'set'],
+    ['volumes./conf.source', '/srv/conf', null],
+    ['ports.80:80/tcp.target_port', '80', null],
+    ['ports.80:80/tcp.published_port', '80', null],
+    ['secrets./run/secrets/replaced', 'old', 'new'],
+    ['secrets./run/secrets/removed', 'old', null],
+    ['deploy.replicas', '1', '2'],
+    ['deploy.update_config.order', 'start-first', null],
+  ].map(([path, before, after]) => ({ path, before, after }));
+  expect(listSwarmLosses(fields, running, wanted)).toEqual([
+    'environment.A',
+    'ports.80:80/tcp',
+    'secrets./run/secrets/removed',
+  ]);
+});
