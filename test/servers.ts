@@ -16,6 +16,7 @@ export type ServerName =
   | 'minio'
   | 'vault'
   | 'sops'
+  | 'pass'
   | 'traefik'
   | 'caddy'
   | 'gitea'

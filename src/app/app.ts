@@ -59,6 +59,7 @@ import { testReceivers } from './system/test-receivers.ts';
 import { acceptTip } from './trust/accept.ts';
 import { findDeniedTip } from './trust/denied-tip.ts';
 import { getTrustStatus } from './trust/status.ts';
+import { refreshSecrets } from './vault/refresh.ts';
 import { getSecretMetadata, listSecrets, removeSecret, revealSecret, setSecret } from './vault/secrets.ts';
 import { copySecrets, exportSecrets, getRecipient, importSecrets } from './vault/transfer.ts';
 
@@ -167,6 +168,7 @@ export class App {
       export: exposeUnredacted(ctx, exportSecrets),
       import: expose(ctx, importSecrets),
       copy: expose(ctx, copySecrets),
+      refresh: expose(ctx, refreshSecrets),
     };
     this.nodes = { list: expose(ctx, listNodes), accept: expose(ctx, acceptEngine) };
     this.system = {

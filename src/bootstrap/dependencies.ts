@@ -70,7 +70,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     pullRequestMirror,
     close: closeSource,
   } = openConfiguredSource(options, stateDir, clock, state.source.lastSpec.get());
-  const secrets = openSecrets(options, stateDir, clock, source);
+  const secrets = openSecrets(options, stateDir, clock, source, state);
   const { anchor } = options.trust ?? {};
   const ledger = anchor ? openLedger({ directory: stateDir, fleet: anchor.fleetId }) : null;
   const archives = openArchiveBackend(
@@ -113,6 +113,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
         local: { ...(isLocalSocket ? { hostname: hostname() } : {}), ...options.nodes?.['local'] },
       },
       bundled: readBundledApps(),
+      ...(options.secrets?.stores && { secretSchemes: Object.keys(options.secrets.stores).sort() }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       owner: OWNER,

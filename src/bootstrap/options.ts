@@ -4,6 +4,7 @@ import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
 import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
+import type { SecretStore } from '../core/spec/kinds/controller.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import type { SourceSpec } from '../ports/source.ts';
 import type { TrustConfig } from '../ports/trust-config.ts';
@@ -47,8 +48,12 @@ export interface DependencyOptions {
         readonly namespace?: string;
         readonly caFile?: string;
       };
-  /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, and the directory for `ref+file`. */
-  readonly secrets?: { readonly environment?: readonly string[]; readonly directory?: string };
+  /** The variables that `ref+env` may read besides WINDLASS_SECRET_*, the directory for `ref+file`, and the external stores. */
+  readonly secrets?: {
+    readonly environment?: readonly string[];
+    readonly directory?: string;
+    readonly stores?: Readonly<Record<string, SecretStore>>;
+  };
   /** An absolute path, or null for no overlay. Default: the overlay stored in the state. */
   readonly overlay?: string | null;
   /** Where an absolute `env_file` may be, besides the overlay and `secrets.directory`. */

@@ -5,6 +5,7 @@ import { createEnvSecretProvider } from '../adapters/secrets/env.ts';
 import { createFileSecretProvider } from '../adapters/secrets/file.ts';
 import { createSopsSecretProvider } from '../adapters/secrets/sops.ts';
 import { sopsFiles } from '../adapters/secrets/sops-decrypt.ts';
+import { createSecretStores } from '../adapters/secrets/store.ts';
 import { createAgeEnvelope } from '../adapters/vault/age.ts';
 import { type EmbeddedVaultInput, openVault } from '../adapters/vault/embedded.ts';
 import { type AgeIdentitySource, openAgeIdentity } from '../adapters/vault/identity.ts';
@@ -17,6 +18,7 @@ import type { Dependencies } from '../operations/dependencies.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Source } from '../ports/source.ts';
 import type { Vault } from '../ports/vault.ts';
+import type { State } from '../state/state.ts';
 import type { DependencyOptions } from './options.ts';
 
 export interface OpenSecrets {
@@ -28,7 +30,13 @@ export interface OpenSecrets {
   close(): Promise<void>;
 }
 
-export function openSecrets(options: DependencyOptions, stateDir: string, clock: Clock, source: Source): OpenSecrets {
+export function openSecrets(
+  options: DependencyOptions,
+  stateDir: string,
+  clock: Clock,
+  source: Source,
+  state: State,
+): OpenSecrets {
   const key = process.env['WINDLASS_AGE_KEY'];
   const vaultOptions = options.vault ?? { kind: 'embedded' };
   const identity = openAgeIdentity({
@@ -44,6 +52,8 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
   const env = createEnvSecretProvider({ env: process.env, allowed: options.secrets?.environment ?? [], redactor });
   const sopsKeys = { env: process.env, identity: () => identity.read(), redactor };
   const file = createFileSecretProvider({ directory: options.secrets?.directory ?? null, redactor });
+  const envelope = createAgeEnvelope(identity);
+  const stores = options.secrets?.stores ?? {};
   const resolveSetting = async (text: string): Promise<string> => {
     const ref = parseRef(text);
     const emptyListing = { commit: '', entries: [], trees: new Map() };
@@ -62,10 +72,17 @@ export function openSecrets(options: DependencyOptions, stateDir: string, clock:
   return {
     ports: {
       vault,
-      envelope: createAgeEnvelope(identity),
+      envelope,
       providers: {
         env,
         file,
+        store: createSecretStores({
+          stores,
+          env: process.env,
+          envelope,
+          cache: state.controller.storeSecrets,
+          redactor,
+        }),
         sops: createSopsSecretProvider({ ...sopsKeys, blob: (oid, maxBytes) => source.blob(oid, maxBytes) }),
         sopsFiles: sopsFiles(sopsKeys),
       },

@@ -49,6 +49,7 @@ import { policy } from './commands/trust/policy.ts';
 import { status as trustStatus } from './commands/trust/status.ts';
 import { verify } from './commands/trust/verify.ts';
 import { copy } from './commands/vault/copy.ts';
+import { refresh } from './commands/vault/refresh.ts';
 import { set } from './commands/vault/set.ts';
 import { exportVault, importVault } from './commands/vault/transfer.ts';
 import * as vault from './commands/vault/vault.ts';
@@ -116,6 +117,7 @@ export const COMMANDS: readonly Command[] = [
   vault.list,
   vault.rm,
   copy,
+  refresh,
   vault.key,
   exportVault,
   importVault,

@@ -221,6 +221,10 @@ export const FAULTS = {
     retry: 'manual',
     help: 'correct the secret reference, or allow it in windlass.yaml; it is not resolved until then',
   },
+  SECRET_STORE_FAILED: {
+    retry: 'retry',
+    help: "check the reference, and run the command from `secrets.stores` with the controller's user and environment",
+  },
   SECRET_MISSING: {
     retry: 'manual',
     help: "provide the value where the reference points: the controller's environment, a file on its host, or the SOPS file in git",

@@ -38,6 +38,8 @@ export interface Settings {
   readonly acceptsAnyNode?: boolean;
   /** The files of the bundled apps, by their path below `apps/`. */
   readonly bundled: Readonly<Record<string, string>>;
+  /** The schemes of the external secret stores, such as `op`. */
+  readonly secretSchemes?: readonly string[];
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */

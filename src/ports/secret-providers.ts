@@ -1,4 +1,4 @@
-// The read-only providers behind `ref+env`, `ref+file` and `ref+sops`. Generated secrets are kept in the vault.
+// The read-only providers behind `ref+env`, `ref+file`, `ref+sops` and external stores. Generated secrets are kept in the vault.
 import type { Listing } from '../core/state/listing.ts';
 
 export interface SecretProvider {
@@ -14,6 +14,12 @@ export interface SecretProvider {
   mark?(path: string, listing: Listing): Promise<string | null>;
 }
 
+/** The external secret stores. `read` asks a store only for a value that is not cached. */
+export interface SecretStores extends SecretProvider {
+  /** Asks the store again, and returns whether the value has changed. Throws SECRET_STORE_FAILED or SECRET_REFUSED. */
+  refresh(path: string): Promise<boolean>;
+}
+
 export interface SopsFiles {
   /**
    * Returns what `sops -d` prints. Throws VAULT_KEY_WRONG when no key fits,
@@ -23,5 +29,6 @@ export interface SopsFiles {
 }
 
 export interface SecretProviders extends Readonly<Partial<Record<'env' | 'file' | 'sops', SecretProvider>>> {
+  readonly store?: SecretStores;
   readonly sopsFiles?: SopsFiles;
 }

@@ -6,11 +6,19 @@ import type { DependencyOptions } from '../options.ts';
 
 export function parseVault(config: Controller | null): Pick<DependencyOptions, 'vault' | 'secrets'> {
   const { vault, secrets } = config ?? {};
-  const { environment, directory } = secrets ?? {};
+  const { environment, directory, stores } = secrets ?? {};
+  for (const [scheme, { command }] of Object.entries(stores ?? {})) {
+    const [isInProgram, ...inArguments] = command.map((word) => /\{(ref|path)\}/.test(word));
+    if (isInProgram || !inArguments.includes(true))
+      throw new UsageError(
+        `windlass.yaml: secrets.stores.${scheme}.command needs "{ref}" or "{path}" in an argument, and not in the program\n  help     for example, write [op, read, "{ref}"]`,
+      );
+  }
   const providers = secrets
     ? {
         secrets: {
           ...(environment ? { environment } : {}),
+          ...(stores ? { stores } : {}),
           ...(directory === undefined ? {} : { directory: resolve(directory) }),
         },
       }

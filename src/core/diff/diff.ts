@@ -141,7 +141,9 @@ export function listInputWarnings({ desired, images }: DiffInput, changes: reado
       `the newest image of ${image} was rolled back and is skipped; to try it again, run: windlass resume ${desired.stack}`,
   );
   const unset = formatUnset(desired);
-  return unset !== null && changes.length > 0 ? [...warnings, unset] : warnings;
+  return changes.length === 0
+    ? warnings
+    : [...warnings, ...(unset === null ? [] : [unset]), ...(desired.secretWarnings ?? [])];
 }
 
 /** `exists` tells whether the stack has any container or Swarm service. */

@@ -178,6 +178,8 @@ export interface LoadInput {
   readonly overlayNodes?: readonly string[];
   /** The configured nodes. If absent, any node is accepted. */
   readonly nodes?: readonly string[];
+  /** The schemes of the external secret stores. A value in `vars` with one of them is a secret reference. */
+  readonly secretSchemes?: readonly string[] | undefined;
   readonly deployed?: readonly DeployedStack[];
   readonly nameRecords?: ReadonlyMap<string, NameRecord>;
 }

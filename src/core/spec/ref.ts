@@ -1,7 +1,7 @@
 // Parses `ref+<scheme>://<path>` references and `@secret!` markers, without resolving them.
 
 /** References with these schemes stay tokens until the stack is passed to the engine. */
-export const SECRET_SCHEMES = ['vault', 'sops', 'env', 'file'] as const;
+export const SECRET_SCHEMES = ['vault', 'sops', 'env', 'file', 'store'] as const;
 /** Resolved only at run time, in a scale target or as a whole job environment value. */
 export const RUNTIME_SCHEMES = ['hook', 'node', 'cluster', 'dns', 'stack'] as const;
 
@@ -31,6 +31,17 @@ export function parseRef(text: string): Ref | null {
   const match = /^ref\+([^:/\s]*):\/\/(\S*)$/.exec(text);
   return match ? { scheme: match[1] ?? '', path: match[2] ?? '' } : null;
 }
+
+/** Turns a value such as `op://vault/item` into a `ref+store://` reference. Returns null unless it has one of `schemes`. */
+export function toStoreRef(value: unknown, schemes: readonly string[] = []): string | null {
+  if (typeof value !== 'string' || !schemes.some((scheme) => value.startsWith(`${scheme}://`))) return null;
+  // Names in a store may contain spaces, which a reference may not.
+  return `ref+store://${value.replace(/[\s%]/g, (character) => `%${character.charCodeAt(0).toString(16).padStart(4, '0')}`)}`;
+}
+
+/** Returns the value as it was written, given the path of its `ref+store://` reference. */
+export const decodeStoreRef = (path: string): string =>
+  path.replace(/%([0-9a-f]{4})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
 
 export const isSecretScheme = (scheme: string): scheme is SecretScheme =>
   (SECRET_SCHEMES as readonly string[]).includes(scheme);

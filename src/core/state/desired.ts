@@ -183,6 +183,8 @@ export interface Desired {
   readonly decryptedJobVolumes?: Readonly<Record<string, readonly string[]>>;
   /** The unset variables that Compose replaced with empty strings, if any. They are not part of the digests. */
   readonly unset?: readonly string[];
+  /** What must be said about secrets that are unresolved or may be outdated. It is not part of the digests. */
+  readonly secretWarnings?: readonly string[];
   /** Some variables come from a host env file or an encrypted one. */
   readonly hasPrivateEnv?: true;
   /** The env files for interpolation that came from the host. The next resolve stops if one of them is missing. */

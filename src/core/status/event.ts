@@ -41,6 +41,7 @@ export type EventReason =
   | 'StatusPublishFailed'
   | 'SafetyArchive'
   | 'ScaledByHand'
+  | 'SecretNotRead'
   | 'SecretRemoved'
   | 'SecretRevealed'
   | 'SecretSet'

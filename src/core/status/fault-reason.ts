@@ -74,6 +74,7 @@ export const FAULT_REASONS = {
   VAULT_UNREACHABLE: 'Unknown',
   VAULT_DENIED: 'Unknown',
   SECRET_REFUSED: 'RenderFailed',
+  SECRET_STORE_FAILED: 'RenderFailed',
   SECRET_MISSING: 'RenderFailed',
   VAULT_SECRET_LOST: 'RenderFailed',
   VAULT_SECRET_MISSING: 'RenderFailed',

@@ -69,6 +69,7 @@ export class ResolveCache {
       variant,
       hostFiles.overlay,
       hostFiles.allowedDirectories,
+      ...(settings.secretSchemes ?? []),
     ];
     return createHash('sha256').update(JSON.stringify(input)).digest('hex');
   }

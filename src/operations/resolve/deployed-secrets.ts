@@ -42,12 +42,15 @@ async function hideRevision(
 ): Promise<Fault | null> {
   const hasSecretFiles = Boolean(desired.hasPrivateEnv || desired.decrypted || desired.overlay);
   let failure: Fault | null = null;
-  let areRefsPending = (deps.state.stack.resolveMetadata.get(name)?.secrets.length ?? 0) > 0;
+  const lastUsed = deps.state.stack.resolveMetadata.get(name)?.secrets ?? [];
+  let areRefsPending = lastUsed.length > 0;
   try {
     const snapshot = await reader.read(revision);
     const stack = snapshot.fleet.stacks.get(name);
     if (!stack) throw new Fault('COMPOSE_INVALID', `stack ${name} is invalid in commit ${revision.slice(0, 12)}`);
-    failure = await hideSecrets(deps, snapshot.listing, renderDeclaration(stack, snapshot).secrets);
+    // References in env files are not a part of the declaration.
+    const inStores = lastUsed.filter(({ scheme }) => scheme === 'store');
+    failure = await hideSecrets(deps, snapshot.listing, [...renderDeclaration(stack, snapshot).secrets, ...inStores]);
     areRefsPending = false;
     // The content of a Swarm secret is read only together with the secret references.
     const closed = !desired.swarm || failure !== null;

@@ -25,6 +25,7 @@ import { toStoredScan } from './inputs/file-scan.ts';
 import type { Resolution } from './resolution.ts';
 import { fingerprintSecrets, type OpenedSecrets, openSecrets } from './secrets.ts';
 import { checkSecretsOfOtherNodes } from './secrets-of-other-nodes.ts';
+import { listSecretWarnings, refreshStoreSecrets, warnAboutUnresolvedRefs } from './store-secrets.ts';
 import { translateForSwarm } from './swarm-stack.ts';
 
 type Variables = Readonly<Record<string, string>>;
@@ -64,7 +65,13 @@ export async function runPipeline(
   // The overlay stage does its own cache check. This makes the controller watch its secret files too.
   for (const { path, kind } of resolution.hostFiles.values()) if (kind === 'secret') await resolution.statHost(path);
 
-  const secrets = findSecretRefs(stack.name, declaration, closed);
+  const secrets = findSecretRefs(resolution, declaration, [
+    closed,
+    ...Object.values(declaration.environment),
+    ...Object.values(injected),
+  ]);
+  warnAboutUnresolvedRefs(resolution, closed, injected);
+  await refreshStoreSecrets(resolution, secrets, identity.inputDigest);
   await checkSecretsOfOtherNodes(resolution, secrets);
   const { values, unminted, marks } = await openSecretRefs(resolution, secrets, identity.salt);
   const open = (ref: string): string => values.get(ref) ?? encodeToken(ref);
@@ -100,6 +107,7 @@ export async function runPipeline(
       ...maskFields(translated?.desired ?? unmasked, [...resolution.maskedValues], identity.salt),
       ...resolution.desiredFields,
       ...(hostInputs.length > 0 ? { hostInputs } : {}),
+      ...listSecretWarnings(resolution),
       versionlessDigest,
     },
     [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)].flatMap((before) => before ?? []),
@@ -122,9 +130,14 @@ export async function runPipeline(
   };
 }
 
-function findSecretRefs(stack: string, declaration: Declaration, closed: string): readonly SecretRef[] {
-  const byRef = new Map(declaration.secrets.map((secret) => [secret.ref, secret]));
-  return findTokens(closed + Object.values(declaration.environment).join('\0')).map((ref) => {
+function findSecretRefs(
+  resolution: Resolution,
+  declaration: Declaration,
+  texts: readonly string[],
+): readonly SecretRef[] {
+  const stack = resolution.stack.name;
+  const byRef = new Map([...declaration.secrets, ...resolution.storeSecrets].map((secret) => [secret.ref, secret]));
+  return findTokens(texts.join('\0')).map((ref) => {
     const secret = byRef.get(ref);
     if (!secret)
       throw new Fault('USAGE', `stack ${stack} contains a secret token for ${ref} that Windlass did not generate`);

@@ -1,5 +1,6 @@
 // The state that the stages of one resolve share: its inputs, what it read from the host, and its diagnostics.
 
+import type { SecretRef } from '../../core/render/app/render-app.ts';
 import type { ProjectContext } from '../../core/render/project-context.ts';
 import type { Variant } from '../../core/render/variant.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
@@ -47,6 +48,8 @@ export class Resolution implements ResolveRequest {
   /** Repository path → the content that Compose reads instead of what git has there. */
   readonly staged = new Map<string, Uint8Array>();
   readonly secretValues = new Set<string>();
+  /** The references to external stores in the env files. */
+  readonly storeSecrets: SecretRef[] = [];
   /** Private values that are hidden in the model's fields, but not in other text. */
   readonly maskedValues = new Set<string>();
   /** The names of the services, which are never redacted. */

@@ -68,6 +68,7 @@ export class FleetReader {
       ...(settings.acceptsAnyNode
         ? {}
         : { nodes: [...new Set([LOCAL_NODE, ...Object.keys(settings.nodes), ...(nodePorts?.keys() ?? [])])] }),
+      secretSchemes: settings.secretSchemes,
       deployed: listDeployedStacks(this.#deps),
       nameRecords: state.source.nameRecords.entries(),
     };

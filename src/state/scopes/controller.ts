@@ -15,6 +15,8 @@ export function defineControllerScope(store: StateStore) {
     salt: new SingleValue<string>(store, 'salt'),
     /** The overlay in use, so that a later command without `--overlay` sees the same files. */
     overlay: new SingleValue<Pin>(store, 'overlay'),
+    /** The values of external secret stores, encrypted with the controller's age key, by reference. */
+    storeSecrets: new Repository<string>(store, 'store-secret/'),
     /** By node. */
     engines: new Repository<EngineRecord>(store, 'engine/'),
     /** The Swarm on which a node's Swarm stacks were deployed, by node. */

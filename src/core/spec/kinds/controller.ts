@@ -182,6 +182,21 @@ const Vault = Type.Object(
   { ...strict, description: 'the secret store' },
 );
 
+const SecretStore = Type.Object(
+  {
+    command: Type.Array(Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a program or an argument' }), {
+      minItems: 2,
+      maxItems: 100,
+      description: 'the program and its arguments, where `{ref}` is the reference and `{path}` its part after `://`',
+    }),
+    field: Type.Optional(
+      Type.String({ minLength: 1, description: 'the field with the value, if the command prints JSON' }),
+    ),
+  },
+  { ...strict, description: 'a command that prints one secret' },
+);
+export type SecretStore = Static<typeof SecretStore>;
+
 const Secrets = Type.Object(
   {
     environment: Type.Optional(
@@ -190,8 +205,18 @@ const Secrets = Type.Object(
       }),
     ),
     directory: Type.Optional(Path),
+    stores: Type.Optional(
+      mapOf(
+        Type.String({ pattern: '^(?!https?$)[a-z][a-z0-9-]{0,30}$', description: 'a scheme such as `op`' }),
+        SecretStore,
+        'the external secret stores, by the scheme of their references',
+      ),
+    ),
   },
-  { ...strict, description: 'the variables and files on the controller host that secret references may read' },
+  {
+    ...strict,
+    description: 'the variables, files and commands on the controller host that secret references may read',
+  },
 );
 
 const Restic = Type.Object(

@@ -4,6 +4,7 @@ import { getProjectName } from '../../state/stack-id.ts';
 import type { Diagnostic, Place } from '../diagnostic.ts';
 import type { Kind } from '../kinds/registry.ts';
 import type { LoadInput, Text } from '../loaded.ts';
+import { toStoreRef } from '../ref.ts';
 import { type Checked, checkText } from '../validate/check-document.ts';
 import { findRetypedScalars, type Path } from '../yaml.ts';
 import { type Reading, readText } from './batch-reads.ts';
@@ -70,7 +71,7 @@ export class LoadContext {
     const known = this.#inheritedVars.get(node);
     if (known) return known;
     const path = ['nodes', node, 'vars'];
-    const values = fleet.value.nodes?.[node]?.vars ?? {};
+    const values = this.#withStoreRefs(fleet.value.nodes?.[node]?.vars ?? {});
     const inherited: Variables[] = [
       getVariables(fleet),
       {
@@ -116,10 +117,19 @@ export class LoadContext {
     const encrypted = checkNotEncrypted(file, text);
     if (encrypted) return { ...unread, diagnostics: [encrypted] };
     const checked = checkText(kind, file, text);
-    const vars = (checked.value as { vars?: Record<string, unknown> } | null)?.vars ?? {};
-    const document = { ...checked, file, text, writtenVars: readWrittenVars(text, ['vars'], vars) };
+    const declared = (checked.value as { vars?: Record<string, unknown> } | null)?.vars;
+    const vars = this.#withStoreRefs(declared ?? {});
+    const value = declared && checked.value ? { ...checked.value, vars } : checked.value;
+    const document = { ...checked, value, file, text, writtenVars: readWrittenVars(text, ['vars'], vars) };
     this.#cache.set(key, document);
     return document;
+  }
+
+  #withStoreRefs(vars: Variables['values']): Variables['values'] {
+    const { secretSchemes } = this.input;
+    return Object.fromEntries(
+      Object.entries(vars).map(([name, value]) => [name, toStoreRef(value, secretSchemes) ?? value]),
+    );
   }
 }
 

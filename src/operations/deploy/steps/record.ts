@@ -5,6 +5,7 @@ import { readAppliedImages } from '../../../core/images/pins.ts';
 import type { Applied } from '../../../core/state/applied.ts';
 import { LOCAL_NODE, toStoredPlacement } from '../../../core/state/placement.ts';
 import type { Step } from '../../../engine/step.ts';
+import { publishEvent } from '../../../state/event-bus.ts';
 import { computeHooksDigest } from '../../hooks/hooks-digest.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import { recordWritableFiles } from '../../mounted-files/ownership.ts';
@@ -75,6 +76,12 @@ export function record(run: DeployRun): Step<DeployTarget> {
       if (runtime.usesProjectFolder)
         await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
       await runtime.finishDeploy(evaluated, ctx);
+      for (const message of evaluated.resolved.desired.secretWarnings ?? []) {
+        if (before?.desired.digest === evaluated.resolved.desired.digest) break;
+        const revision = evaluated.snapshot.revision.commit;
+        ctx.note(message);
+        publishEvent(run.deps, { stack: payload.stack, level: 'warning', reason: 'SecretNotRead', message, revision });
+      }
       store.putApplied(buildAppliedRecord(run, evaluated, health.roles));
       if (!before) clearLeftData(run.deps, evaluated.snapshot.fleet, payload.stack);
       const operation = store.attempt(payload.stack)?.operation;

@@ -12,11 +12,13 @@ import {
   withoutUnset,
 } from '../../../core/render/interpolation.ts';
 import { classifyValue, listSecretForms } from '../../../core/render/secrets/private-values.ts';
+import { replaceTokens } from '../../../core/render/secrets/token.ts';
 import type { Place } from '../../../core/spec/diagnostic.ts';
 import type { HostFile } from '../../../state/records/resolve.ts';
 import { isInNodeOverlay } from '../../overlay/paths.ts';
 import type { Resolution } from '../resolution.ts';
 import { ENV_FILE_DECODERS } from '../stages.ts';
+import { tokenizeStoreRefs } from '../store-secrets.ts';
 import { stageSealed } from './sealed-inputs.ts';
 
 const MAX_HOST_FILE_BYTES = 1024 * 1024;
@@ -143,9 +145,16 @@ export async function readEnvFile(
       });
     resolution.staged.set(file.stagedPath, decoded);
   }
-  const text = new TextDecoder().decode(decoded ?? file.bytes);
-  const literalVariables = reference.prefersRaw && decoded === null ? listAmbiguousVariables(text) : [];
-  const values = reference.isRaw || literalVariables.length > 0 ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
+  const written = new TextDecoder().decode(decoded ?? file.bytes);
+  const literalVariables = reference.prefersRaw && decoded === null ? listAmbiguousVariables(written) : [];
+  const evaluate = (text: string): ReadonlyMap<string, string> =>
+    reference.isRaw || literalVariables.length > 0 ? readRawEnvFile(text) : evaluateEnvFile(text, lookup);
+  let [text, values] = [written, evaluate(written)];
+  const tokenized = file.stagedPath === null ? null : tokenizeStoreRefs(resolution, text, values);
+  if (file.stagedPath !== null && tokenized !== null) {
+    resolution.staged.set(file.stagedPath, Buffer.from(tokenized));
+    [text, values] = [tokenized, evaluate(tokenized)];
+  }
   if (file.isOnHost || decoded !== null) hideValues(resolution, reference.path, text, values);
   return { text, values, isOnHost: file.isOnHost, literalVariables };
 }
@@ -157,7 +166,8 @@ function hideValues(resolution: Resolution, path: string, text: string, values: 
     for (const unset of findUnset(traced))
       if (text.includes(`$${unset}`)) resolution.unsetAliases.set(unset, `a $variable in ${name} of ${path}`);
     const value = withoutUnset(traced);
-    const protection = classifyValue(name, value);
+    // A token is replaced later, and its secret is hidden then.
+    const protection = value !== '' && replaceTokens(value, () => '') === '' ? 'none' : classifyValue(name, value);
     if (protection === 'none') continue;
     // A database is often named after its stack, and redacting that name would make all output unreadable.
     if (protection === 'mask' || resolution.snapshot.fleet.stacks.has(value) || resolution.publicNames.has(value))

@@ -1,0 +1,30 @@
+// Reads the values of external secret stores again, as after a rotation.
+import { Fault } from '../../core/fault.ts';
+import { decodeStoreRef } from '../../core/spec/ref.ts';
+import type { OperationContext } from '../../operations/context.ts';
+
+export interface RefreshedSecret {
+  readonly reference: string;
+  readonly result: 'changed' | 'unchanged' | 'failed';
+  /** Why it failed. The cached value stays in use. */
+  readonly message?: string;
+}
+
+/** A cached value that no stack's last resolve used is dropped instead, and read again if a hook or rollback needs it. */
+export async function refreshSecrets({ deps }: OperationContext): Promise<readonly RefreshedSecret[]> {
+  const { state, providers } = deps;
+  const used = new Set(state.stack.resolveMetadata.list().flatMap(({ secrets }) => secrets.map(({ key }) => key)));
+  const results: RefreshedSecret[] = [];
+  for (const key of state.controller.storeSecrets.ids()) {
+    const reference = decodeStoreRef(key);
+    if (!used.has(key)) state.controller.storeSecrets.delete(key);
+    else
+      try {
+        results.push({ reference, result: (await providers?.store?.refresh(key)) ? 'changed' : 'unchanged' });
+      } catch (error) {
+        if (!(error instanceof Fault)) throw error;
+        results.push({ reference, result: 'failed', message: error.message });
+      }
+  }
+  return results;
+}

@@ -1,0 +1,90 @@
+// Finds a stack's references to external secret stores, refreshes their values, and reports those that stay unresolved.
+import { Fault } from '../../core/fault.ts';
+import { asMap } from '../../core/json.ts';
+import type { SecretRef } from '../../core/render/app/render-app.ts';
+import { withoutUnset } from '../../core/render/interpolation.ts';
+import { encodeToken } from '../../core/render/secrets/token.ts';
+import { parseRef, toStoreRef } from '../../core/spec/ref.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import type { Resolution } from './resolution.ts';
+
+/** These are reported even if windlass.yaml has no command for them. */
+const COMMON_SCHEMES = ['op', 'infisical', 'bw', 'bws', 'bitwarden', 'pass'];
+
+/** Replaces each reference among an env file's `values` with a token. Returns null if the file has none. */
+export function tokenizeStoreRefs(
+  resolution: Resolution,
+  text: string,
+  values: ReadonlyMap<string, string>,
+): string | null {
+  const lines = text.split('\n');
+  const names = lines.map((line) => /^\s*(?:export\s+)?([\w.-]+)\s*[=:]/.exec(line)?.[1]);
+  let isChanged = false;
+  for (const [name, value] of values) {
+    const ref = toStoreRef(withoutUnset(value), resolution.deps.settings.secretSchemes);
+    const index = ref === null ? -1 : names.lastIndexOf(name);
+    if (ref === null || index < 0) continue;
+    const key = parseRef(ref)?.path ?? '';
+    resolution.storeSecrets.push({ ref, stack: resolution.stack.name, scheme: 'store', key, scopes: [], policy: null });
+    lines[index] = `${name}=${encodeToken(ref)}`;
+    isChanged = true;
+  }
+  return isChanged ? lines.join('\n') : null;
+}
+
+/** Asks the stores again if this version of the stack is new. Healing and a repeated plan use the cached values. */
+export async function refreshStoreSecrets(
+  resolution: Resolution,
+  secrets: readonly SecretRef[],
+  inputDigest: string,
+): Promise<void> {
+  const { deps, stack, secretUse } = resolution;
+  const stores = deps.providers?.store;
+  const keys = secrets.flatMap(({ scheme, key }) => (scheme === 'store' ? key : []));
+  if (!stores || keys.length === 0 || secretUse === 'closed') return;
+  const known = [deps.store.applied(stack.name)?.desired, deps.store.resolved(stack.name)];
+  if (known.some((desired) => desired?.inputDigest === inputDigest)) return;
+  for (const key of keys)
+    try {
+      await stores.refresh(key);
+    } catch (error) {
+      if (!(error instanceof Fault) || deps.state.controller.storeSecrets.get(key) === null) throw error;
+      resolution.warn({
+        code: 'SECRET_STORE_FAILED',
+        summary: `using cached secrets: ${error.message}`,
+        help: 'once the store answers, run `windlass vault refresh`',
+      });
+      // Each further attempt may take a whole timeout.
+      return;
+    }
+}
+
+/** `model` and the `variables` of its secrets and configs must still have their tokens, so that no secret's value is searched. */
+export function warnAboutUnresolvedRefs(resolution: Resolution, model: string, variables: object): void {
+  const configured = resolution.deps.settings.secretSchemes ?? [];
+  const pattern = new RegExp(`(?<![\\w+.-])(${[...configured, ...COMMON_SCHEMES].join('|')})://`);
+  if (!pattern.test(model + JSON.stringify(variables))) return;
+  const { services, configs, secrets } = asMap(JSON.parse(model));
+  const search = (value: unknown, path: readonly string[]): void => {
+    const scheme = typeof value === 'string' ? pattern.exec(value)?.[1] : undefined;
+    if (scheme !== undefined)
+      resolution.warn({
+        code: 'SECRET_NOT_OPENED',
+        summary: `${path.join('.')} contains an unresolved ${scheme}:// reference, which the container gets as text`,
+        help: configured.includes(scheme)
+          ? 'make the reference the whole value of a variable in `vars`, or in an env file with a relative path'
+          : `give a command for \`${scheme}\` under \`secrets.stores\` in windlass.yaml`,
+      });
+    else if (typeof value === 'object' && value !== null)
+      for (const [key, item] of Object.entries(value)) search(item, [...path, key]);
+  };
+  search({ services, configs, secrets, variables }, []);
+}
+
+/** Plans and deploys show these, although they leave the other warnings of a resolve to `validate`. */
+export function listSecretWarnings({ diagnostics }: Resolution): Pick<Desired, 'secretWarnings'> {
+  const secretWarnings = diagnostics
+    .filter(({ code }) => code === 'SECRET_NOT_OPENED' || code === 'SECRET_STORE_FAILED')
+    .map(({ summary, help }) => `${summary}; ${help}`);
+  return secretWarnings.length === 0 ? {} : { secretWarnings };
+}
