@@ -11,6 +11,7 @@ import { planHealsAfterFailure, planPartialHeal } from '../operations/reconcile/
 import { readHealTimes } from '../operations/reconcile/update-status.ts';
 import type { EvaluatedStack } from '../operations/resolve/evaluated-stack.ts';
 import { isLockedExclusively } from '../state/leases.ts';
+import type { ActiveDeploys } from './active-deploys.ts';
 import { type ControllerScope, RETRY_MS } from './scope.ts';
 
 /** The services whose containers are within `healStoppedAfter`, and when the first of those periods ends. */
@@ -21,9 +22,11 @@ export interface Grace {
 
 export class PartialHealer {
   readonly #scope: ControllerScope;
+  readonly #deploys: ActiveDeploys;
 
-  constructor(scope: ControllerScope) {
+  constructor(scope: ControllerScope, deploys: ActiveDeploys) {
     this.#scope = scope;
+    this.#deploys = deploys;
   }
 
   /** Records the stack's deliberate stops, and returns the grace period that is running, if any. */
@@ -92,7 +95,9 @@ export class PartialHealer {
     for (const heal of heals) {
       const changes = heal.diff.changes.map(formatChange).join('; ');
       try {
-        await repairDrift(ctx, heal, trigger, abort);
+        await this.#deploys.track(name, revision.snapshot ?? heal.snapshot, (superseded) =>
+          repairDrift(ctx, heal, trigger, abort, superseded),
+        );
         reporter.emit(name, 'info', 'DriftHealed', deps.redact(changes));
       } catch (error) {
         reporter.logError(name, `cannot heal drift (${changes}): ${asFault(error, 'ENGINE_REFUSED').message}`);

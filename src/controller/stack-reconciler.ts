@@ -78,7 +78,7 @@ export class StackReconciler {
   constructor(scope: NodeScope, parts: StackReconcilerParts) {
     this.#scope = scope;
     this.#parts = parts;
-    this.#partialHealer = new PartialHealer(scope);
+    this.#partialHealer = new PartialHealer(scope, parts.deploys);
     this.#restoredHealer = new RestoredHealer(scope, this.#partialHealer);
     this.#slots = new Semaphore(scope.deps.settings.concurrency);
   }

@@ -17,6 +17,11 @@ export interface HookAdapters {
   http(call: HttpCall, signal: AbortSignal): Promise<HttpResponse>;
 }
 
+export interface JobProject {
+  readonly desired: Desired;
+  readonly model: Model;
+}
+
 export interface HookStack {
   /** The parent of this controller's project directories. */
   readonly home: string;
@@ -26,6 +31,8 @@ export interface HookStack {
   model(signal: AbortSignal): Promise<Model>;
   /** Jobs always use the revision being deployed, so that a migration runs with the new version. */
   readonly jobs: { readonly desired: Desired; model(signal: AbortSignal): Promise<Model> };
+  /** Returns the project for a job of this service, if that may differ from `jobs`. */
+  prepareJob?(service: string | null, signal: AbortSignal): Promise<JobProject>;
   /** Returns whether the service runs once and exits, or null if that is unknown. */
   isOneShot?(service: string): boolean | null;
   /** Further valid service names, whose definitions are unavailable. */
@@ -148,12 +155,12 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
     },
 
     async startJob({ name, owner, job }, signal) {
+      const project = await loadJobProject(stack, job.service, signal);
       const input = {
         name,
         owner,
         home: stack.home,
-        desired: stack.jobs.desired,
-        model: await stack.jobs.model(signal),
+        ...project,
         service: job.service,
         image: job.image,
         entrypoint: job.entrypoint,
@@ -162,7 +169,7 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         workingDir: job.workingDir,
         environment: await stack.resolveSecrets(job.environment),
         networks: job.networks,
-        volumes: stack.jobs.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
+        volumes: project.desired.decryptedJobVolumes?.[jobVolumesKey(job)] ?? job.volumes,
         ttlMs: job.ttlMs,
       };
       try {
@@ -189,6 +196,14 @@ export function createHookPorts(adapters: HookAdapters, stack: HookStack): HookP
         await endMarkedCommand(runtime, id, mark, signal);
     },
   };
+}
+
+export async function loadJobProject(
+  stack: HookStack,
+  service: string | null,
+  signal: AbortSignal,
+): Promise<JobProject> {
+  return stack.prepareJob?.(service, signal) ?? { desired: stack.jobs.desired, model: await stack.jobs.model(signal) };
 }
 
 /** Without this check, a misspelled service would look like one with no replicas. */

@@ -121,3 +121,33 @@ it('gives up on a failing pre phase, and heals only the services that the commit
   await fleet.until(() => isStalled() && countFailures() === 4);
   await fleet.deploy(shop({ hooks: MIGRATE, version: 2 }));
 });
+
+describe('on Swarm', () => {
+  const base = { settings: 'runtime: swarm\n', hooks: MIGRATE + hooksIn('post_rollback') };
+  const halting = { version: 2, web: 'command: ["false"], deploy: { update_config: { failure_action: rollback } }' };
+
+  it('retries a halted update once its pre hook is fixed, and ends it with a revert', async () => {
+    const countPrePhases = () => fleet.runs().filter((run) => run === 'deploy failed: pre_update').length;
+    await fleet.deploy(shop(base));
+    await fleet.fail(shop({ ...base, ...halting }), 'RolledBack');
+    fleet.sim.source.push({ 'shop/work.job.yaml': job('echo fixed') });
+    await fleet.until(() => countPrePhases() === 2);
+    await fleet.deploy(shop(base));
+    expect(fleet.runs()[0]).toBe('rollback succeeded: post_rollback');
+  });
+
+  it('ends the wait for a task that no node accepts, and heals another service meanwhile', async () => {
+    const { swarm } = fleet.sim.world;
+    const findSide = () => swarm.services.find(({ Spec }) => Spec.Name === 'shop_side');
+    await fleet.deploy(shop(base));
+    fleet.sim.source.push(shop({ ...base, web: 'deploy: { placement: { constraints: [node.hostname == none] } }' }));
+    await fleet.pass(8_000);
+    await fleet.sim.run(fleet.sim.deps.swarm.removeService(findSide()!.ID, new AbortController().signal));
+    await fleet.until(findSide);
+    await fleet.deploy(shop({ ...base, version: 2 }));
+    expect(fleet.runs().slice(0, 2)).toEqual([
+      'deploy succeeded: pre_update post_update',
+      'deploy superseded: pre_update',
+    ]);
+  });
+});

@@ -9,7 +9,13 @@ import { OWNER_LABEL } from '../../core/swarm/spec-fields.ts';
 import { findService, hasEnded, isOnDownNode, listTasks } from '../../core/swarm/stack-objects.ts';
 import { unescapeModel } from '../../core/swarm/translate/values.ts';
 import type { HookPorts } from '../../ports/hooks.ts';
-import { assertServiceExists, createControllerPorts, type HookAdapters, type HookStack } from '../engine-ports.ts';
+import {
+  assertServiceExists,
+  createControllerPorts,
+  type HookAdapters,
+  type HookStack,
+  loadJobProject,
+} from '../engine-ports.ts';
 import { type ExecCluster, endExec, exec } from './exec.ts';
 import { findJob, findJobService, killJob, removeJob, watchJob } from './jobs.ts';
 import { pollCluster } from './tasks.ts';
@@ -87,13 +93,12 @@ export function createSwarmHookPorts(cluster: SwarmHookAdapters, stack: HookStac
     async startJob({ name, owner, job }, signal) {
       const observed = await swarm.observe(signal);
       if (findJobService(observed, name)) return;
-      const { desired } = stack.jobs;
+      const { desired, model } = await loadJobProject(stack, job.service, signal);
       for (const { Spec } of listJobServices(observed, desired.project)) {
         if (Spec.Labels?.[JOB_LABELS.owner] !== owner || Spec.Labels[JOB_LABELS.home] !== stack.home) continue;
         await killJob(cluster, Spec.Name, signal);
         await removeJob(cluster, Spec.Name, signal);
       }
-      const model = await stack.jobs.model(signal);
       if (!model.swarm) throw new Error(`stack ${desired.stack} was not resolved for Swarm`);
       const spec = buildJobSpec({
         name,

@@ -12,6 +12,7 @@ export function repairDrift(
   evaluated: EvaluatedStack,
   trigger: string,
   cancel: AbortSignal,
+  superseded?: AbortSignal,
 ): Promise<void> {
   const { store, redact, settings } = ctx.deps;
   const { name, stack, applied, attempt } = evaluated;
@@ -27,6 +28,9 @@ export function repairDrift(
       changes: evaluated.diff.changes.map((change) => redact(formatChange(change))),
     });
     const timeout = AbortSignal.timeout(Math.min(stack.timeoutMs ?? settings.timeoutMs, 2 ** 31 - 1));
-    await ctx.runtimeFor(stack).apply(evaluated, { signal: AbortSignal.any([leaseSignal, timeout]), note: () => {} });
+    // A repair starts no one-shot, so it leaves a running one to the newer commit's deploy.
+    const newer = superseded && { signal: superseded, endsOneShot: async () => true };
+    const signal = AbortSignal.any([leaseSignal, timeout]);
+    await ctx.runtimeFor(stack).apply(evaluated, { signal, newer, note: () => {} });
   });
 }

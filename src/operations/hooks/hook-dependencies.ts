@@ -27,6 +27,7 @@ import { listNodesInUse } from '../nodes/nodes-in-use.ts';
 import type { Resolved } from '../resolve/resolved.ts';
 import { openSecrets } from '../resolve/secrets.ts';
 import { getStacksDir, getTreeDir } from '../stack-paths.ts';
+import { prepareJobProject } from './job-project.ts';
 import { type HookSubject, loadModelAtRevision } from './load-revision.ts';
 import { createRuntimePorts } from './runtime-ports.ts';
 import { isOneShot } from './validate-references.ts';
@@ -137,6 +138,7 @@ export function createHookDeps(
           ? { backup: (_reason: string, signal: AbortSignal) => ctx.createArchive!(stack.name, signal) }
           : {}),
         jobs: { desired: resolved.desired, model: (signal) => loadPinnedModel(ctx, resolved, signal) },
+        prepareJob: (service, signal) => prepareJobProject(ctx, subject, service, signal),
         async resolveSecrets(values) {
           const wanted = new Set(Object.values(values).flatMap((value) => findTokens(value)));
           if (wanted.size === 0) return values;

@@ -62,7 +62,7 @@ async function runCompose(
     files: layout.kind === 'compose' ? layout.files.map((file) => join(scratch.tree, file)) : [],
     ...(declaration.envFiles ? { envFiles: declaration.envFiles.map((file) => join(scratch.tree, file)) } : {}),
     ...(declaration.text === null ? {} : { text: declaration.text }),
-    profiles: layout.kind === 'compose' ? layout.profiles : [],
+    profiles: declaration.profiles,
     overrides: [
       ...declaration.overrides,
       ...(literalEnvFiles.size > 0 ? [buildEnvFileOverride(literalEnvFiles, scratch.tree)] : []),

@@ -25,6 +25,8 @@ export interface ResolveRequest {
   /** `closed` opens no secret reference; `mint` also creates the missing secrets. */
   readonly secretUse: 'open' | 'mint' | 'closed';
   readonly signal: AbortSignal | undefined;
+  /** A service whose profiles are enabled too, as by `docker compose run`. */
+  readonly jobService?: string | undefined;
 }
 
 /** False where `validate` resolves the stack of another node with the local ports, so that it contacts no node. */
@@ -37,6 +39,7 @@ export class Resolution implements ResolveRequest {
   readonly variant: Variant;
   readonly secretUse: ResolveRequest['secretUse'];
   readonly signal: AbortSignal | undefined;
+  readonly jobService: string | undefined;
   readonly treeDir: string;
   readonly tracked: TrackedFiles;
   /** Filled while the inputs are staged. */
@@ -73,6 +76,7 @@ export class Resolution implements ResolveRequest {
     this.variant = request.variant;
     this.secretUse = request.secretUse;
     this.signal = request.signal;
+    this.jobService = request.jobService;
     this.tracked = new TrackedFiles(deps.source, request.stack);
     this.treeDir = getTreeDir(deps.settings.stateDir, request.stack.name);
   }

@@ -4,7 +4,7 @@ import { Semaphore } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import type { Generation, Variant } from '../../core/render/variant.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
-import type { Model } from '../../core/state/desired.ts';
+import type { Desired, Model } from '../../core/state/desired.ts';
 import type { Placement } from '../../core/state/placement.ts';
 import { recordCreated } from '../../state/created-records.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -119,6 +119,24 @@ export class Resolver {
     };
   }
 
+  /**
+   * Resolves the stack with the profiles of a job's service enabled, and creates missing secrets. The result is never
+   * deployed, so it stays out of the cache.
+   */
+  async resolveForJob(
+    stack: LoadedStack,
+    snapshot: FleetSnapshot,
+    jobService: string,
+    signal: AbortSignal,
+  ): Promise<{ readonly desired: Desired; readonly model: Model }> {
+    const variant = this.#findVariant(stack, snapshot);
+    const resolution = new Resolution(this.#deps, { stack, snapshot, variant, secretUse: 'mint', signal, jobService });
+    const { result, model } = await this.#slots.run(() => this.#runPipeline(resolution));
+    const errors = result.diagnostics.filter(({ severity }) => severity === 'error');
+    if (errors.length > 0) throw new InvalidStack(errors);
+    return { desired: result.desired, model };
+  }
+
   #findVariant(stack: LoadedStack, snapshot: FleetSnapshot): Variant {
     const { source, state } = this.#deps;
     const variant = source.variant?.(snapshot.revision.commit);
@@ -129,18 +147,22 @@ export class Resolver {
   async #run(request: ResolveRequest): Promise<{ result: ResolveResult; model: Model }> {
     const resolution = new Resolution(this.#deps, request);
     try {
-      // Compose may have been upgraded under this process. Cached results stay valid, but a new one names its version.
-      const composeVersion = await this.#deps.engine.composeVersion(request.signal);
-      this.#composeVersion = composeVersion;
-      const inputDigest = this.#cache.digestInput(request, composeVersion);
-      const identity = { inputDigest, composeVersion, salt: this.#cache.salt() };
-      const outcome = await runPipeline(resolution, identity, this.#cache.digestInput(request, ''));
+      const outcome = await this.#runPipeline(resolution);
       this.#cache.put(outcome.result, outcome.model);
       return outcome;
     } finally {
       // Also after a failure, so that the controller retries as soon as the file is fixed.
       this.hostWatch.add(request.stack.name, resolution.fingerprints);
     }
+  }
+
+  async #runPipeline(resolution: Resolution): Promise<{ result: ResolveResult; model: Model }> {
+    // Compose may have been upgraded under this process. Cached results stay valid, but a new one names its version.
+    const composeVersion = await this.#deps.engine.composeVersion(resolution.signal);
+    this.#composeVersion = composeVersion;
+    const inputDigest = this.#cache.digestInput(resolution, composeVersion);
+    const identity = { inputDigest, composeVersion, salt: this.#cache.salt() };
+    return runPipeline(resolution, identity, this.#cache.digestInput(resolution, ''));
   }
 }
 

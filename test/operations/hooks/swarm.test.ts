@@ -71,6 +71,19 @@ describe('a job', () => {
     expect(await sim.apply()).toBeNull();
   });
 
+  it('inherits from a service of a profile that is not enabled, which is not deployed', async () => {
+    const { sim, swarm, apply, listStarted } = open({
+      hooks: 'pre_install: [{ job: tool }]',
+      top: '  tool: { image: "windlass-test/web:2", profiles: [tools], environment: { TOOL: "1" } }',
+    });
+    sim.source.push({
+      'stacks/shop/tool.job.yaml': 'apiVersion: windlass/v1\nkind: Job\nservice: tool\nscript: echo hi\n',
+    });
+    expect(await apply()).toEqual([]);
+    expect(listStarted()).toMatchObject([{ TaskTemplate: { ContainerSpec: { Env: ['TOOL=1'] } } }]);
+    expect(swarm.services.map(({ Spec }) => Spec.Name)).toEqual(['shop_web']);
+  });
+
   it('does not let Swarm expand a value as a template', async () => {
     const { apply, listStarted } = open({
       hooks: 'pre_install: [{ job: say }, { job: say }]',

@@ -33,6 +33,8 @@ export interface UnsetMount {
 export interface StagedInputs {
   /** Repository paths for `--env-file`; undefined to let Compose read `.env`. */
   readonly envFiles: readonly string[] | undefined;
+  /** The values for `--profile`. */
+  readonly profiles: readonly string[];
   readonly unsetMounts: readonly UnsetMount[];
   /** All env files of each Swarm service that has one which Compose must be told to read literally. */
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
@@ -93,6 +95,26 @@ class InputWalker {
     this.#resolution = resolution;
   }
 
+  /** Lists the profiles that a job's service and its dependencies need, because Compose refuses a missing dependency. */
+  #listJobProfiles(enabled: readonly string[]): readonly string[] {
+    const { jobService } = this.#resolution;
+    const names = new Set(jobService === undefined ? [] : [jobService]);
+    const added = new Set<string>();
+    for (const name of names) {
+      const parts = this.#services.get(name);
+      // Only Compose can read the service of a remote file.
+      if (!parts) return ['*'];
+      if (isActive(parts, enabled)) continue;
+      for (const part of parts) {
+        const { profiles, depends_on: dependencies } = part.fields;
+        for (const profile of asList(profiles)) added.add(expand(profile, part));
+        for (const other of Array.isArray(dependencies) ? dependencies : Object.keys(asMap(dependencies)))
+          names.add(expand(other, part));
+      }
+    }
+    return [...added];
+  }
+
   async walk({ text, environment }: Declaration): Promise<StagedInputs> {
     const { stack, treeDir } = this.#resolution;
     const { place } = stack;
@@ -113,9 +135,11 @@ class InputWalker {
     variables.set('COMPOSE_PROJECT_NAME', getProjectName(stack.name));
     await this.#visitProject(documents, { base, lookup }, layout?.files ?? []);
 
-    const profiles = layout?.profiles.length
+    const enabled = layout?.profiles.length
       ? layout.profiles
       : withoutUnset(lookup('COMPOSE_PROFILES') ?? '').split(/\s*,\s*/);
+    const added = this.#listJobProfiles(enabled);
+    const profiles = [...enabled.filter(Boolean), ...added];
     for (const [name, parts] of this.#services) {
       let files: readonly ServiceEnvFile[] = [];
       for (const part of parts) {
@@ -131,6 +155,7 @@ class InputWalker {
     }
     return {
       envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path),
+      profiles: added.length > 0 ? profiles : (layout?.profiles ?? []),
       unsetMounts: this.#unsetMounts,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
