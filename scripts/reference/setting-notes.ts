@@ -21,6 +21,8 @@ const STACK_SETTINGS: Notes = {
   runtime: 'whether the stack runs as a Compose project or on [Swarm](swarm.md)',
   drift: 'whether the controller repairs, reports or ignores drift',
   healStoppedAfter: ['how long the controller leaves a deliberately stopped or paused container alone', '0s'],
+  onDataLeft:
+    'whether a commit that [leaves data behind](deploys.md#changes-to-storage) is refused or only warned about; `allow` also lets Swarm delete anonymous volumes',
   onFailure: 'whether a failed deploy stays in place or is rolled back',
   timeout: 'the time limit of a deploy; overrides `reconcile.timeout`',
   ...under('windows[]', WINDOW),

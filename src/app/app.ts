@@ -39,6 +39,7 @@ import { getStack } from './stacks/details.ts';
 import { followEvents, listEvents } from './stacks/events.ts';
 import { listRuns } from './stacks/history.ts';
 import { resumeStack, suspendStack } from './stacks/holds.ts';
+import { acknowledgeData } from './stacks/left-behind.ts';
 import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
 import { getOverview } from './stacks/overview.ts';
@@ -103,6 +104,7 @@ export class App {
       saveValues: expose(ctx, saveValues),
       suspend: exposeDetailed(ctx, suspendStack),
       resume: expose(ctx, resumeStack),
+      acknowledge: expose(ctx, acknowledgeData),
       changeRunState: expose(ctx, changeRunState),
       scale: expose(ctx, scaleServices),
       // These names become the input of another method.

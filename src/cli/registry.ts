@@ -27,6 +27,7 @@ import * as hooks from './commands/hooks/show.ts';
 import * as approval from './commands/requests/approve.ts';
 import { command as requests } from './commands/requests/list.ts';
 import * as request from './commands/requests/request.ts';
+import { command as acknowledge } from './commands/stack/acknowledge.ts';
 import * as stack from './commands/stack/lifecycle.ts';
 import { command as resume } from './commands/stack/resume.ts';
 import { command as saveValues } from './commands/stack/save-values.ts';
@@ -78,6 +79,7 @@ export const COMMANDS: readonly Command[] = [
   stack.stop,
   stack.restart,
   stack.scale,
+  acknowledge,
   saveValues,
   hookRun.test,
   hooks.show,

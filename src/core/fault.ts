@@ -77,9 +77,13 @@ export const FAULTS = {
     retry: 'manual',
     help: 'set `x-windlass: { onFileChange: ignore }` on the service, or make it write elsewhere',
   },
+  DATA_DELETED: {
+    retry: 'manual',
+    help: "Swarm deletes a task's anonymous volumes with it. Copy what you need out of the task, and repeat the command with `--without-data`; then mount a named volume there, or set `onDataLeft: allow`",
+  },
   DATA_LEFT_BEHIND: {
     retry: 'manual',
-    help: 'move the folder back in git, or stop the stack and move the data manually; a running service would keep writing to the old location',
+    help: 'revert the change in git, or stop the stack and move the data manually; a running service would keep writing to the old location',
   },
   DATA_NOT_ADOPTED: {
     retry: 'manual',

@@ -14,6 +14,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'observe',
         'observeProject',
         'observeImages',
+        'listImageVolumes',
         'readSettings',
         'events',
         'resolve',

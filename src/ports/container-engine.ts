@@ -120,6 +120,8 @@ export interface ContainerEngine {
    * `data.isUnknown` if the registry has no such image.
    */
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
+  /** Returns the paths that a local image declares with `VOLUME`. */
+  listImageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
   /** Streams an image without its tags, as `docker save` does. */
   saveImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;

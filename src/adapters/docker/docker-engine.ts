@@ -38,7 +38,7 @@ import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
 import { pullImage } from './image-pull.ts';
-import { loadImage, removeImage, saveImage, tagImage } from './images.ts';
+import { listImageVolumes, loadImage, removeImage, saveImage, tagImage } from './images.ts';
 import { withRegistryAuth } from './registry-auth.ts';
 import { RegistryDigests } from './registry-digests.ts';
 import { containerPath, createStateReader } from './state-reader.ts';
@@ -302,6 +302,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       withRegistryAuth(image, { environment, run, signal }, (auth) =>
         digests.read({ client, image, auth, isOnThisHost: options.isOnThisHost, signal }),
       ),
+    listImageVolumes: (image, signal) => listImageVolumes(client, image, signal),
     tagImage: (id, reference, signal) => tagImage(client, id, reference, signal),
     saveImage: (id, signal) => saveImage(client, id, signal),
     loadImage: (image, signal) => loadImage(client, image, signal),

@@ -3,6 +3,12 @@ import { Fault } from '../../core/fault.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
 
+export async function listImageVolumes(client: ApiClient, image: string, signal: AbortSignal): Promise<string[]> {
+  const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
+  const found = await client.json<{ Config?: { Volumes?: object | null } | null }>({ method: 'GET', path, signal });
+  return Object.keys(found.Config?.Volumes ?? {});
+}
+
 export async function tagImage(client: ApiClient, id: string, reference: string, signal: AbortSignal): Promise<void> {
   const { name, tag } = splitImage(reference);
   await client.send({

@@ -56,7 +56,7 @@ export interface PlanView extends SelectedWork {
 }
 
 export interface PlanOptions {
-  /** Also deploys new stacks whose approved restore is pending, and named ones whose data is on another node. */
+  /** Also deploys new stacks whose approved restore is pending, and named ones that leave data behind. */
   readonly withoutData?: boolean;
   /** Takes over the named stacks even if they lose settings of their running containers. */
   readonly acceptsLoss?: boolean;

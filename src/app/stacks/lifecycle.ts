@@ -1,11 +1,15 @@
 // Starts, stops, restarts and scales stacks manually.
 
 import { Fault } from '../../core/fault.ts';
+import { getProjectName } from '../../core/state/stack-id.ts';
+import { getReplicas } from '../../core/swarm/spec-fields.ts';
+import { findService } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { scaleStack } from '../../operations/lifecycle/scale.ts';
 import { runLifecycleAction } from '../../operations/lifecycle/start-stop.ts';
 import type { LifecycleAction } from '../../operations/runtime/control-types.ts';
 import type { ScaledService } from '../../operations/runtime/stack-runtime.ts';
+import { assertTasksHoldNoData } from '../../operations/storage/task-volumes.ts';
 import type { Call, StackInput } from '../call.ts';
 import { requireEvaluation } from '../deployments/diff.ts';
 import { createPlan } from '../deployments/plan.ts';
@@ -14,6 +18,8 @@ import { requireStack } from './lookup.ts';
 
 export interface RunStateInput extends StackInput {
   readonly action: LifecycleAction;
+  /** Lets Swarm delete the anonymous volumes of the tasks that end. */
+  readonly withoutData?: boolean;
 }
 
 export interface RunStateResult extends StackInput {
@@ -23,7 +29,7 @@ export interface RunStateResult extends StackInput {
   readonly unhooked?: string;
 }
 
-export interface ScaleInput extends StackInput {
+export interface ScaleInput extends Omit<RunStateInput, 'action'> {
   /** The new replica count of each service. */
   readonly replicas: Readonly<Record<string, number>>;
 }
@@ -34,10 +40,14 @@ export interface ScaleResult extends StackInput {
 
 export async function changeRunState(
   ctx: OperationContext,
-  { stack, action }: RunStateInput,
+  { stack, action, withoutData }: RunStateInput,
   { signal }: Call,
 ): Promise<RunStateResult> {
   await requireStack(ctx, stack);
+  if (action !== 'start' && !withoutData) {
+    const command = action === 'stop' ? `windlass stack stop ${stack} --without-data` : `windlass stack restart ${stack} --without-data`;
+    await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command);
+  }
   const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, signal);
   await notifyController(ctx, stack);
   return { stack, act: action, containers, ...(unhooked === null ? {} : { unhooked }) };
@@ -46,7 +56,7 @@ export async function changeRunState(
 /** Changes the replica counts of a suspended stack's services. */
 export async function scaleServices(
   ctx: OperationContext,
-  { stack, replicas }: ScaleInput,
+  { stack, replicas, withoutData }: ScaleInput,
   { signal }: Call,
 ): Promise<ScaleResult> {
   const evaluation = requireEvaluation(
@@ -55,6 +65,21 @@ export async function scaleServices(
   );
   const evaluated =
     evaluation.kind === 'evaluated' ? evaluation : evaluation.kind === 'refused' ? evaluation.evaluated : null;
+  const swarm = evaluated?.index.observed.swarm;
+  const shrinking = Object.entries(replicas).filter(([key, count]) => {
+    const service = swarm && findService(swarm, getProjectName(stack), key);
+    return service && count < (getReplicas(service.Spec) ?? 0);
+  });
+  if (shrinking.length > 0 && !withoutData) {
+    const counts = Object.entries(replicas).map((pair) => pair.join('='));
+    const command = `windlass stack scale ${stack} ${counts.join(' ')} --without-data`;
+    await assertTasksHoldNoData(
+      ctx,
+      evaluated?.applied ?? null,
+      command,
+      shrinking.map(([key]) => key),
+    );
+  }
   if (evaluated) return { stack, scaled: await scaleStack(ctx, evaluated, new Map(Object.entries(replicas)), signal) };
   if (evaluation.kind === 'refused') throw evaluation.fault;
   throw new Fault('USAGE', `stack ${stack} is invalid; run \`windlass validate\` for details`);

@@ -4,6 +4,7 @@ import type { Hold } from '../../core/state/applied.ts';
 import { getNodeName, getProjectName, isPseudoStack } from '../../core/state/stack-id.ts';
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import type { LeftBehind } from '../../core/storage/record.ts';
 import { type BackupStatus, getBackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { isQuiescedByBackup } from '../../operations/guards/quiesce-records.ts';
@@ -23,6 +24,8 @@ export interface StackSummary {
   readonly revision: string | null;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
+  /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
+  readonly leftBehind?: readonly LeftBehind[];
 }
 
 export const identifyStack = (name: string) => ({ name, project: getProjectName(name), node: getNodeName(name) });
@@ -56,8 +59,11 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
     ...withBackup(getBackupStatus(ctx, name)),
+    ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
   }));
 }
+
+export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
 
 const withBackup = (backup: BackupStatus | null) => (backup ? { backup } : {});
 

@@ -8,6 +8,7 @@ import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition, ConditionType } from '../../core/status/condition.ts';
 import { formatAge, formatConditions } from '../../core/status/format-condition.ts';
+import { formatAcknowledge } from '../../core/storage/record.ts';
 import type { Painter } from '../io.ts';
 import { formatHold } from './plan.ts';
 import { formatTable } from './table.ts';
@@ -39,7 +40,7 @@ export function formatStatuses(
       ready?.message ?? '',
     ];
   });
-  return formatTable(
+  const table = formatTable(
     [
       'NAME',
       ...(hasNodes ? ['NODE'] : []),
@@ -57,6 +58,17 @@ export function formatStatuses(
     (cell, column, row) =>
       column === readyColumn ? io.paint(STYLES[row[readyColumn] as keyof typeof STYLES] ?? 'yellow', cell) : cell,
   );
+  // The table cuts long lines, and a path must stay whole.
+  const notes = statuses.flatMap((status) => formatLeftBehind(io, status).map((line) => `${status.name}: ${line}`));
+  return [table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
+}
+
+function formatLeftBehind(io: Painter, { name, leftBehind }: Pick<StackSummary, 'name' | 'leftBehind'>): string[] {
+  if (!leftBehind) return [];
+  return [
+    ...leftBehind.map(({ message }) => io.paint('yellow', oneLine(message))),
+    `once you have dealt with that data, run \`${formatAcknowledge(name)}\``,
+  ];
 }
 
 export function formatStatus(io: Painter, status: StackStatus, nowMs: number): string {
@@ -83,6 +95,7 @@ export function formatStatus(io: Painter, status: StackStatus, nowMs: number): s
   }
   for (const { path, change } of status.serviceFiles ?? [])
     rows.push(['file', `${oneLine(path)}  owned by the service (${change})`]);
+  for (const line of formatLeftBehind(io, status)) rows.push(['data', line]);
   if (status.backup) rows.push(...formatBackup(io, status.backup, nowMs));
   if (status.drill) rows.push(...formatDrill(io, status.drill, nowMs));
   for (const hold of status.holds) rows.push(['hold', formatHold(hold)]);

@@ -64,6 +64,8 @@ export function observeEvents({ scope, problems, events, findings, notices }: Ob
         content: { ...describe('fewer backups will be kept'), level: 'warning', topic: 'backup' },
         coveredBy: [],
       });
+    if (reason === 'VolumeLeft')
+      notices.push({ content: { ...describe('data left behind'), level: 'warning', topic: 'data' }, coveredBy: [] });
     // No condition records this failure. Each resync repeats the event.
     if (reason === 'UninstallFailed')
       findings.set(keys[1], failing({ ...describe('removal failed'), level: 'error', topic: 'prune' }));

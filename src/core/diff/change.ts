@@ -116,7 +116,7 @@ export interface StackDiff {
   readonly untouched: readonly string[];
   /** Problems that are reported to the operator but not repaired. */
   readonly warnings: readonly string[];
-  /** The warnings about services whose volume is replaced by an empty one. Absent if there are none. */
+  /** The warnings about data that the changes leave behind, from the storage check. Absent if there are none. */
   readonly leaves?: readonly string[];
   /** The settings of running containers that a takeover would remove or replace. Absent if there are none. */
   readonly losses?: readonly string[];

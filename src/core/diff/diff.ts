@@ -12,7 +12,7 @@ import { diffNetworks, listExternalUsers } from './networks.ts';
 import { findObservedImage } from './observed-index.ts';
 import { staysCompleted } from './one-shots.ts';
 import { diffService, restartDependents } from './services.ts';
-import { diffVolumes, findReplacedVolumes } from './volumes.ts';
+import { diffVolumes } from './volumes.ts';
 
 /**
  * Windlass manages a project if it has stored state for it, or if all containers were created from its project folder.
@@ -54,8 +54,6 @@ export function diffStack(input: DiffInput): StackDiff {
   }
 
   diffVolumes(desired, index, add, warnings);
-  const { leaves, takesOver } = findReplacedVolumes(desired, index, containers);
-  warnings.push(...leaves, ...takesOver);
   const wanted = new Set(desired.services.map((service) => service.name));
   const unwanted = containers.filter((container) => !wanted.has(container.service));
   const startedManually = unwanted.filter((container) => isOfDisabledProfile(input, container));
@@ -118,7 +116,6 @@ export function diffStack(input: DiffInput): StackDiff {
     changes,
     untouched: desired.services.map((service) => service.name).filter((name) => !touched.has(name)),
     warnings,
-    ...(leaves.length > 0 ? { leaves } : {}),
     observedDigest: digestObserved(input, containers),
   };
 }

@@ -52,6 +52,7 @@ export interface InitPlan {
 }
 
 const FLEET_HEADER = `# \`discover\` lists the folders that hold stacks. \`adopt\` lets Windlass take over projects that already run.
+# \`onDataLeft\` refuses a commit that would cut a service off from its data.
 # \`windlass schema Fleet\` prints all keys.
 `;
 
@@ -106,7 +107,13 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
   );
   files.set(
     'fleet.yaml',
-    FLEET_HEADER + formatDocument('Fleet', { name, discover, ...layout.toFleetFields(), defaults: { adopt: true } }),
+    FLEET_HEADER +
+      formatDocument('Fleet', {
+        name,
+        discover,
+        ...layout.toFleetFields(),
+        defaults: { adopt: true, onDataLeft: 'refuse' },
+      }),
   );
   const ownFiles = ['fleet.yaml', ...projects.flatMap(({ document }) => document ?? [])];
   const used = new Set(

@@ -30,7 +30,17 @@ const truncate = (text: string): string =>
 export function formatField(field: FieldChange): string {
   if (field.before === null) return `${field.path}: + ${truncate(field.after ?? '')}`;
   if (field.after === null) return `${field.path}: - ${truncate(field.before)}`;
-  return `${field.path}: ${truncate(field.before)} → ${truncate(field.after)}`;
+  const [before, after] = dropCommonStart(field.before, field.after);
+  return `${field.path}: ${truncate(before)} → ${truncate(after)}`;
+}
+
+/** Long values, such as paths in the state directory, may differ only beyond the cut. */
+function dropCommonStart(before: string, after: string): readonly [string, string] {
+  let common = 0;
+  while (common < before.length && before[common] === after[common]) common++;
+  if (Math.max(before.length, after.length) <= MAX_VALUE_LENGTH || common < MAX_VALUE_LENGTH / 2) return [before, after];
+  const start = Math.max(before.lastIndexOf('/', common - 1), common - MAX_VALUE_LENGTH / 3);
+  return [`…${before.slice(start)}`, `…${after.slice(start)}`];
 }
 
 /** Formats a change as one line, such as `recreate web (shop-web-1): its definition changed (image: a:1 → a:2)`. */

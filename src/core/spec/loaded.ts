@@ -103,6 +103,8 @@ export interface LoadedStack {
   readonly prune: boolean;
   readonly adopt: boolean;
   readonly onFailure: OnFailure;
+  /** What happens to a commit that cuts a service off from its data. `allow` also lets Swarm delete it. */
+  readonly onDataLeft: 'refuse' | 'warn' | 'allow';
   /** How long a deliberately stopped or paused container is left alone. */
   readonly healStoppedAfterMs: number;
   /** How often the controller runs a failing one-shot service or pre phase per revision. */

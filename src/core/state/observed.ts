@@ -1,8 +1,10 @@
 // The state that the engine reports for all projects, reduced to the fields that reconciliation needs.
+
 import type { Fault } from '../fault.ts';
 import type { VolumeBacking } from '../storage/location.ts';
 import type { ObservedSwarm } from '../swarm/objects.ts';
 import type { Resources } from './desired.ts';
+import type { RetiredMark } from './retired-mark.ts';
 
 export type ContainerState = 'created' | 'running' | 'paused' | 'restarting' | 'removing' | 'exited' | 'dead';
 
@@ -91,6 +93,8 @@ export interface ObservedVolume {
   /** Absent for a volume that the engine or a plugin stores itself. */
   readonly backing?: VolumeBacking;
   readonly isInMemory?: true;
+  /** The volume holds no data, and marks a project as moved away. */
+  readonly retired?: RetiredMark;
 }
 
 export interface ObservedImage {

@@ -12,6 +12,7 @@ export type EventReason =
   | 'BackupFailed'
   | 'BackupStands'
   | 'CountChanged'
+  | 'DataAcknowledged'
   | 'Deployed'
   | 'DriftEnded'
   | 'Drilled'

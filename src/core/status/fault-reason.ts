@@ -28,6 +28,7 @@ export const FAULT_REASONS = {
   VOLUME_CHANGED: 'VolumeChanged',
   FILE_IN_THE_WAY: 'Failed',
   FILE_REWRITTEN: 'Failed',
+  DATA_DELETED: 'VolumeChanged',
   DATA_LEFT_BEHIND: 'VolumeChanged',
   DATA_NOT_ADOPTED: 'Conflict',
   HOST_FILE_UNREADABLE: 'Failed',

@@ -76,6 +76,8 @@ export interface StatusInput {
   readonly appliedRevision: string;
   /** Why the stack was rolled back to an older revision, or null if it was not. */
   readonly rolledBack: string | null;
+  /** Describes the data that a service lacks although no commit asked for that. */
+  readonly lostData?: string | null;
   readonly verified: RevisionVerification;
   readonly outcome: Outcome;
   /** The stack's current health, or null if it was not checked. */

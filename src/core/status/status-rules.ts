@@ -166,6 +166,11 @@ export const STATUS_RULES: readonly StatusRule[] = [
     result: ({ fault }) => progress({ status: 'False', ...describeFault(fault) }, 'Retrying', 'backoff'),
   }),
   ruleFor(CONVERGED, {
+    description: 'a stack that lost its storage stalls until the data is back or the loss is acknowledged',
+    when: (_, { lostData }) => Boolean(lostData),
+    result: (_, { lostData }) => stall('VolumeChanged', lostData ?? '', 'interval'),
+  }),
+  ruleFor(CONVERGED, {
     description: 'a rolled back stack stalls, because it does not run the declared revision',
     when: (_, { rolledBack }) => rolledBack !== null,
     result: (_, { appliedRevision, rolledBack }) =>

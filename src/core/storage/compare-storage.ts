@@ -58,6 +58,7 @@ function compareUse(
   carried: readonly Carried[],
   others: readonly Use[],
 ): Finding | null {
+  if (after.includes(use)) return null;
   const copy = findCopy(use.location, carried);
   const data = copy ?? use.location;
   const successors = listSuccessors(use, before, after);

@@ -38,9 +38,10 @@ const NETWORK_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/;
 const HOST_RESOURCE =
   /\.sock$|^\/$|^\/(?:dev|proc|sys|run|var\/run|var\/log|lib\/modules|etc\/(?:localtime|timezone|machine-id))(?:\/|$)/;
 
-/** A project folder is never one, wherever the state directory is. */
-export const isHostResource = (path: string): boolean =>
-  HOST_RESOURCE.test(path) && !/\/stacks\/[^/]+\/tree(?:\/|$)/.test(path) && !/^\/run\/(?:media|desktop)\//.test(path);
+/** Project folders, removable disks and folders in shared memory hold data, although they may lie below those. */
+const DATA_FOLDER = /\/stacks\/[^/]+\/tree(?:\/|$)|^\/(?:run\/media|run\/desktop|dev\/shm)\//;
+
+export const isHostResource = (path: string): boolean => HOST_RESOURCE.test(path) && !DATA_FOLDER.test(path);
 
 export const isNetworkFileSystem = (type: string): boolean => NETWORK_FILE_SYSTEMS.test(type);
 

@@ -1,10 +1,11 @@
 // Lists the storage that services use: now, as the engine shows it, and after a deploy, as the resolved model declares it.
 // Memory, sockets and devices are no storage.
+import { resolve } from 'node:path';
 import type { ObservedIndex } from '../diff/observed-index.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import { getHostname } from '../swarm/constraints.ts';
 import { type Mount, NAMESPACE_LABEL, type ObservedSwarm } from '../swarm/objects.ts';
-import { getServiceKey, hasEnded, listStackServices, listTasks } from '../swarm/stack-objects.ts';
+import { getServiceKey, isLive, listStackServices, listTasks } from '../swarm/stack-objects.ts';
 import { cleanPath, isAnonymous, isHostResource, type Location, readBacking } from './location.ts';
 
 /** One mount of one service. */
@@ -42,6 +43,10 @@ function getObservedBacking(index: Pick<ObservedIndex, 'volumes'>, name: string)
   return volume?.isInMemory ? null : (volume?.backing ?? {});
 }
 
+/** Returns nothing for a mount that is no storage. */
+export const locateMount = (host: Host, mount: Source, index?: Pick<ObservedIndex, 'volumes'>): readonly Location[] =>
+  locate(host, mount, index ? getObservedBacking(index, mount.source) : {});
+
 /** The name in the Compose file, also for a Swarm task. A container of no project goes by its own name. */
 function getServiceName({ service, labels, name }: ObservedContainer): string {
   const [swarmService, namespace] = [labels['com.docker.swarm.service.name'], labels[NAMESPACE_LABEL]];
@@ -62,7 +67,7 @@ export function listContainerUses(
     return container.mounts.flatMap(({ kind, name, source, destination, isReadOnly }) => {
       const subpath = container.detail?.subpaths?.[destination];
       const mount = { type: kind, source: kind === 'volume' ? name : source, subpath };
-      return locate(host, mount, getObservedBacking(index, name)).map((location) => ({
+      return locateMount(host, mount, index).map((location) => ({
         service: getServiceName(container),
         target: cleanPath(destination),
         location,
@@ -90,7 +95,7 @@ function locateSwarmMount(host: Host, { Type, Source = '', VolumeOptions }: Moun
 export function listTaskUses(swarm: ObservedSwarm, project: string, node: string): readonly Use[] {
   return listStackServices(swarm, project).flatMap((service) => {
     const started = listTasks(swarm, service).filter(({ Status }) => Status.ContainerStatus?.ContainerID);
-    const tasks = started.every(hasEnded) ? started.slice(0, 1) : started.filter((task) => !hasEnded(task));
+    const tasks = started.some(isLive) ? started.filter(isLive) : started.slice(0, 1);
     const placed = tasks.map(({ Spec, NodeID, Status }) => {
       const swarmNode = swarm.nodes.find(({ ID }) => ID === NodeID);
       const host = swarmNode ? { node, swarmNode: getHostname(swarmNode) } : { node };
@@ -125,6 +130,8 @@ interface ModelMount {
 interface ModelService {
   readonly volumes?: readonly ModelMount[] | null;
   readonly volumes_from?: readonly string[] | null;
+  readonly secrets?: readonly ModelMount[] | null;
+  readonly configs?: readonly ModelMount[] | null;
   readonly tmpfs?: readonly string[] | string | null;
 }
 
@@ -182,6 +189,14 @@ export function listModelUses(text: string, context: ModelContext): readonly Use
     return [...own, ...shared, ...fromImage];
   };
   return Object.keys(model.services ?? {}).flatMap((service) => listUses(service, []));
+}
+
+/** The paths at which a service gets its secrets and configs. A container shows them as read-only bind mounts. */
+export function listFileTargets(text: string, service: string): readonly string[] {
+  const { secrets, configs } = (JSON.parse(text) as ComposeModel).services?.[service] ?? {};
+  const place = (folder: string, files: readonly ModelMount[] | null = null): readonly string[] =>
+    (files ?? []).map(({ source = '', target }) => resolve(folder, target || source));
+  return [...place('/run/secrets', secrets), ...place('/', configs)];
 }
 
 const listInherited = (service: string, { inherited = [] }: ModelContext): readonly Use[] =>

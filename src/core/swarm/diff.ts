@@ -16,7 +16,6 @@ import { describeTask, hasFailed, listReplicas } from './replicas.ts';
 import { isScheduledJob, isSchedulerField } from './scheduled-jobs.ts';
 import { flattenSpec, getMode, getReplicas, OWNER_LABEL } from './spec-fields.ts';
 import { getServiceKey, listLiveTasks, listStackServices } from './stack-objects.ts';
-import { listLeftVolumes, listStrandedVolumes } from './volume-warnings.ts';
 
 interface Context extends DiffInput {
   readonly swarm: ObservedSwarm;
@@ -75,14 +74,12 @@ export function diffSwarmStack(input: DiffInput, swarm: ObservedSwarm, salt: str
     else diffService({ ...input, swarm, salt, add, warnings }, wanted, service);
   }
 
-  const leaves = [...listLeftVolumes(input, services), ...listStrandedVolumes(input, swarm, services)];
   return {
     stack: desired.stack,
     situation: classifyDiff(input, services.length > 0, changes),
     changes,
     untouched: declared.map(({ key }) => key).filter((key) => !changes.some(({ service }) => service === key)),
-    warnings: [...warnings, ...leaves, ...listInputWarnings(input, changes)],
-    ...(leaves.length > 0 ? { leaves } : {}),
+    warnings: [...warnings, ...listInputWarnings(input, changes)],
     observedDigest: digestParts(salt, ...services.map(({ ID, Spec }) => ID + describeSpec(Spec)).sort()),
   };
 }

@@ -24,6 +24,7 @@ import { hasImageUpdates, isAttemptOf } from '../images/stack-images.ts';
 import { uninstall } from '../lifecycle/uninstall.ts';
 import { findHandovers } from '../reconcile/handover.ts';
 import { type EvaluatedStack, getDeployKind } from '../resolve/evaluated-stack.ts';
+import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { planDeploy } from './deploy-plan.ts';
 import type { DeployRun } from './deploy-run.ts';
 import { revertProjectFiles } from './revert-files.ts';
@@ -111,9 +112,9 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
         let removal = removing.get(predecessor.stack);
         if (!removal && isInInventory(deps, predecessor.stack)) {
           step.note(`uninstalling ${predecessor.stack}: it was removed from git and still uses ${what}`);
-          removal = uninstall(ctx, predecessor, options.trigger, step.signal).then(
-            (record) => void removed.push(record),
-          );
+          removal = assertTasksHoldNoData(ctx, predecessor, `windlass prune ${predecessor.stack}`)
+            .then(() => uninstall(ctx, predecessor, options.trigger, step.signal))
+            .then((record) => void removed.push(record));
           removing.set(predecessor.stack, removal);
         }
         await removal;

@@ -13,6 +13,7 @@ import type { Dependencies } from '../dependencies.ts';
 import type { Handover } from '../reconcile/handover.ts';
 import { findNodeHandovers } from '../reconcile/node-handover.ts';
 import type { OutgoingStacks } from '../reconcile/port-and-name-conflicts.ts';
+import { assertTasksHoldNoData } from '../storage/task-volumes.ts';
 import { findNodeGuard, type PrunePlan, planPrune } from './prune-plan.ts';
 import { uninstall } from './uninstall.ts';
 
@@ -70,6 +71,7 @@ export async function uninstallUndeclared(
       // A successor's deploy or another process may have removed the stack since the list was made.
       if (!isInInventory(deps, stack) || shouldKeep?.(applied)) continue;
       if (kept.some(({ predecessor }) => predecessor === applied)) continue;
+      if (!isNamed) await assertTasksHoldNoData(ctx, applied, `windlass prune ${stack}`);
       removed.push(await uninstall(ctx, applied, trigger, signal));
       onRemoved?.(applied);
       onEvent(publishUninstalled(deps, stack, revision));

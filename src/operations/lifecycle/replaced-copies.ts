@@ -11,6 +11,7 @@ import { publishEvent } from '../../state/event-bus.ts';
 import { listUnfinishedRestores } from '../../state/unfinished-restores.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
+import { listOutdatedMarks, updateRetiredMarks } from '../reconcile/retired-marks.ts';
 import { probeNode } from '../runtime/node-outage.ts';
 
 type HoldStore = Pick<Dependencies, 'store'>;
@@ -99,10 +100,12 @@ export async function stopReplacedCopies(
       .filter(([stack]) => getNodeName(stack) === ctx.node.name)
       .map(([stack, replacement]) => stopCopy(stack, replacement)),
   );
-  return results.flatMap((result) => {
+  const stopped = results.flatMap((result) => {
     if (result.status === 'rejected') throw result.reason;
     return result.value;
   });
+  await updateRetiredMarks(ctx.deps, ctx.node.name, signal);
+  return stopped;
 }
 
 /** A node that is wrongly taken for dead answers at once, and a dead one must not hold up the caller. */
@@ -110,7 +113,7 @@ const ALIVE_TIMEOUT_MS = 3_000;
 
 /** Like `stopReplacedCopies`, on every node that has such a copy and answers. */
 export async function stopReachableCopies(ctx: OperationContext, signal: AbortSignal): Promise<readonly string[]> {
-  const names = new Set([...listReplacements(ctx.deps).keys()].map(getNodeName));
+  const names = new Set([...listReplacements(ctx.deps).keys(), ...listOutdatedMarks(ctx.deps)].map(getNodeName));
   const nodes = ctx.nodeNames.filter((name) => names.has(name)).map((name) => ctx.forNode(name));
   const stopped = await Promise.all(
     nodes.map(async (node) => {

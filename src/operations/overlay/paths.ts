@@ -26,3 +26,9 @@ export function trackedBelow<File extends { readonly path: string }>(
 ): readonly File[] {
   return files.filter(({ path }) => path === folder || (isAtOrBelow(path, folder) && !isKeepFile(path)));
 }
+
+/** The directory in which `location` has the repository path `path`; null when it is laid out differently. */
+export function findCheckoutRoot(location: string, path: string): string | null {
+  if (path === '') return location;
+  return location.endsWith(`/${path}`) ? location.slice(0, -path.length - 1) || '/' : null;
+}

@@ -1,4 +1,5 @@
 // Describes the preview of one stack, leaving out what came from the host.
+
 import type { Change } from '../../core/diff/change.ts';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import type { Fault } from '../../core/fault.ts';
@@ -8,11 +9,14 @@ import { findNotPreviewed } from '../../core/preview/not-previewed.ts';
 import type { Diagnostic } from '../../core/spec/diagnostic.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { Desired } from '../../core/state/desired.ts';
+import type { Location } from '../../core/storage/location.ts';
+import { describeFinding } from '../../core/storage/record.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { selectActiveHold } from '../guards/active-holds.ts';
 import { previewHooks } from '../hooks/due-phases.ts';
 import { isRejectedBy } from '../reconcile/effective-revision.ts';
 import { type EvaluatedStack, getEvaluatedStack, type StackEvaluation } from '../resolve/evaluated-stack.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
 
 export interface ReportContext {
   readonly deps: Dependencies;
@@ -70,16 +74,18 @@ export function reportStack(context: ReportContext, evaluation: StackEvaluation)
 
 function describeFault({ code, message, help, data }: Fault): Diagnostic {
   const summaries: Partial<Record<Fault['code'], string>> = {
-    DATA_LEFT_BEHIND: "the stack's folder moves, and the data that its services wrote would stay behind",
+    DATA_LEFT_BEHIND: 'data that the services wrote would stay behind',
+    DATA_NOT_ADOPTED: 'the running containers use data that their replacements would not see',
+    DATA_DELETED: 'Swarm would delete the anonymous volumes of the running tasks',
     NODE_CHANGED: 'the stack has data on another node, and would start without it',
-    PROJECT_CONFLICT: 'a Compose project with this name exists, and Windlass does not manage it',
+    PROJECT_CONFLICT: 'the stack already runs as a Compose project that Windlass does not manage',
   };
-  const cure = typeof data['cure'] === 'string' ? data['cure'] : help;
+  const cure = typeof data['cure'] === 'string' && code !== 'DATA_NOT_ADOPTED' ? data['cure'] : help;
   return { severity: 'error', code, summary: summaries[code] ?? message, help: cure };
 }
 
 function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedStack): StackReport {
-  const { name, stack, diff, resolved, applied } = evaluated;
+  const { name, stack, diff, resolved } = evaluated;
   const hold = selectActiveHold(stack, deps.store.holds(name), deps.clock.nowMs());
   const hasChanges = diff.changes.length > 0;
   const notes = [
@@ -98,14 +104,35 @@ function reportChanges({ deps, baselines }: ReportContext, evaluated: EvaluatedS
     diff: { situation: diff.situation, changes },
     diagnostics: [...stack.warnings, ...resolved.diagnostics].filter(({ code }) => code !== 'COMPOSE_VARIABLE_UNSET'),
     warnings: [
-      ...diff.warnings,
-      ...listUsedVolumes(applied?.desired)
-        .filter((volume) => !listUsedVolumes(resolved.desired).includes(volume))
-        .filter((volume) => !diff.warnings.some((warning) => warning.includes(` ${volume} `)))
-        .map((volume) => `volume ${volume} is no longer mounted; its data is kept`),
+      ...diff.warnings.filter((warning) => !diff.leaves?.includes(warning)),
+      ...describeLeftBehind(deps, evaluated, baselines.get(name)),
     ],
     notes: notes.filter((note) => typeof note === 'string'),
   };
+}
+
+/** A path is given as in the repository. One elsewhere on the host is shown only if git has it too. */
+function describeLeftBehind(deps: Dependencies, evaluated: EvaluatedStack, baseline: Desired | undefined): string[] {
+  const roots = [getTreeDir(deps.settings.stateDir, evaluated.name), deps.hostFiles.overlay ?? []].flat();
+  const inGit = [...(baseline?.services ?? []), ...evaluated.resolved.desired.services].flatMap(({ fields }) =>
+    Object.values(fields),
+  );
+  const publish = (location: Location): Location => {
+    if (location.kind === 'volume') {
+      const { device: _device, share: _share, ...volume } = location;
+      return volume;
+    }
+    const [inRepository] = roots.flatMap((root) => pathWithin(root, location.path) ?? []);
+    const path = inGit.includes(location.path) ? location.path : 'a path on the host';
+    return { ...location, path: inRepository === undefined ? path : `./${inRepository}` };
+  };
+  return (evaluated.leftBehind ?? []).map(({ location, replacement, ...entry }) =>
+    describeFinding({
+      ...entry,
+      location: publish(location),
+      replacement: replacement && { ...replacement, location: publish(replacement.location) },
+    }),
+  );
 }
 
 const listUsedVolumes = (desired: Desired | undefined): readonly string[] => [

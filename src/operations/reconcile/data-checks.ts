@@ -1,12 +1,17 @@
 // The checks that refuse a deploy because of the stack's data. Their order decides which error the user sees.
-import type { Fault } from '../../core/fault.ts';
+
+import { asFault, type Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
-import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
+import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
+import { checkDeploy } from '../storage/refuse-deploy.ts';
+import { isRestoring } from '../storage/review-deploy.ts';
 import { checkLosses } from '../takeover/check-losses.ts';
 import { checkNodeChange } from './node-change.ts';
 import type { FleetAccess } from './node-handover.ts';
+import { checkOtherName } from './other-name.ts';
 import type { OutgoingStacks } from './port-and-name-conflicts.ts';
 import { checkSecondCopy } from './renamed-stacks.ts';
 import { checkRuntimeData } from './runtime-change.ts';
@@ -18,17 +23,43 @@ interface NodeFindings {
   readonly renames: ReadonlyMap<string, Fault>;
   /** The stacks whose port or container name is taken. */
   readonly conflicts: ReadonlyMap<string, Fault>;
+  readonly storageFaults: ReadonlyMap<string, Fault>;
   /** The stacks that the operator allows to start without their data. */
   readonly startsEmpty: readonly string[];
   /** The stacks that the operator allows to lose settings of their running containers. */
   readonly acceptsLoss: readonly string[];
 }
 
+/** Runs the storage check on the stacks that have changes, and adds what it finds to their diffs as warnings. */
+export async function checkAllStorage(
+  deps: Dependencies,
+  results: readonly StackEvaluation[],
+  getAllowedLoss: (stack: string) => EvaluatedStack['allowedLoss'],
+): Promise<{ readonly evaluations: readonly StackEvaluation[]; readonly storageFaults: ReadonlyMap<string, Fault> }> {
+  const storageFaults = new Map<string, Fault>();
+  const check = async (result: StackEvaluation): Promise<StackEvaluation> => {
+    if (result.kind !== 'evaluated' || result.diff.changes.length === 0) return result;
+    if (findForbiddenChange(result) || isRestoring(deps, result)) return result;
+    const { name, diff } = result;
+    const evaluated = { ...result, allowedLoss: getAllowedLoss(name) };
+    // A check that cannot run blocks the deploy too.
+    const { leftBehind, fault } = await checkDeploy(deps, evaluated).catch((error: unknown) => ({
+      leftBehind: [],
+      fault: asFault(error, 'FILES_FAILED'),
+    }));
+    if (fault) storageFaults.set(name, fault);
+    if (leftBehind.length === 0) return evaluated;
+    const leaves = leftBehind.map(({ message }) => message);
+    return { ...evaluated, leftBehind, diff: { ...diff, warnings: [...diff.warnings, ...leaves], leaves } };
+  };
+  return { evaluations: await Promise.all(results.map(check)), storageFaults };
+}
+
 export async function findDataFault(
   deps: Dependencies,
   fleet: FleetAccess,
   stack: EvaluatedStack,
-  { leaving, renames, conflicts, startsEmpty, acceptsLoss }: NodeFindings,
+  { leaving, renames, conflicts, storageFaults, startsEmpty, acceptsLoss }: NodeFindings,
 ): Promise<Fault | null> {
   const { name, diff, attempt, applied, resolved } = stack;
   const needsData = !startsEmpty.includes(name);
@@ -39,7 +70,9 @@ export async function findDataFault(
     dataOfFormerName: () => renames.get(name),
     secondCopy: () => !conflicts.has(name) && checkSecondCopy(deps, stack, leaving),
     changedSwarmVolume: () => checkSwarmVolumes(deps, stack),
+    otherName: () => needsData && checkOtherName(deps, stack),
     strandedData: () => checkStrandedData(deps, stack),
+    storage: () => storageFaults.get(name),
     lostSettings: () => !acceptsLoss.includes(name) && checkLosses(deps, stack),
     // Only a deploy writes files, so a stack that is in sync is not inspected.
     fileConflict: () => !isInSync && findConflictFault(deps, stack),

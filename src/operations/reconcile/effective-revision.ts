@@ -22,6 +22,8 @@ export const isRejectedBy = (rollback: RollbackRecord | null, evaluated: Evaluat
   rollback?.digest === evaluated.resolved.desired.digest &&
   (rollback.hooks === undefined || rollback.hooks === digestDeployHooks(evaluated));
 
+const REVISION_CONFLICTS: ReadonlySet<string> = new Set(['FILE_IN_THE_WAY', 'DATA_LEFT_BEHIND', 'DATA_DELETED']);
+
 export class EffectiveRevisions {
   readonly #deps: Dependencies;
   readonly #reader: FleetReader;
@@ -82,9 +84,11 @@ export class EffectiveRevisions {
     return Promise.all([
       ...requestStacks,
       ...evaluations.map(async (result) => {
-        // A file conflict with a revision that was rolled back does not concern the one that runs instead.
+        // A revision that was rolled back may conflict with files or data, but that does not concern the one that runs instead.
         const evaluation =
-          result.kind === 'refused' && result.fault.code === 'FILE_IN_THE_WAY' ? (result.evaluated ?? result) : result;
+          result.kind === 'refused' && REVISION_CONFLICTS.has(result.fault.code)
+            ? (result.evaluated ?? result)
+            : result;
         const rollback = evaluation.kind === 'evaluated' ? this.readRollback(evaluation.name) : null;
         if (evaluation.kind !== 'evaluated' || !rollback || !isRejectedBy(rollback, evaluation)) return result;
         const target = await this.#reader.read(rollback.instead);

@@ -35,9 +35,10 @@ import type { Node } from '../runtime/node.ts';
 import { findDamagedPlaintext } from '../sops/plaintext.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import { getTreeDir, withoutOmittedFiles } from '../stack-paths.ts';
+import { reviewRunningStack } from '../storage/track-storage.ts';
+import { checkAllStorage, findDataFault } from './data-checks.ts';
 import { recordUnchangedContainers } from '../takeover/keep-containers.ts';
 import { TakeoverReviewer } from '../takeover/review-takeover.ts';
-import { findDataFault } from './data-checks.ts';
 import { recordDeclaredVolumes } from './declared-volumes.ts';
 import { findHandovers } from './handover.ts';
 import { type FleetAccess, findNodeHandovers } from './node-handover.ts';
@@ -48,6 +49,7 @@ import {
   type OutgoingStacks,
 } from './port-and-name-conflicts.ts';
 import { checkRenamedData, listKeptStacks } from './renamed-stacks.ts';
+import { rediscoverRetirement } from './retired-marks.ts';
 import { assertSameRuntime } from './runtime-change.ts';
 
 /** Divides the stacks into groups that are evaluated one after another. It can let other work run between them. */
@@ -98,7 +100,12 @@ export class StackEvaluator {
       if (evaluated.some((result) => result.kind === 'refused' && isOutageCode(result.fault.code))) break;
     }
     const rest = await evaluateAll(names.slice(results.length));
-    const evaluations = this.#addInferredDependencies([...results, ...rest], snapshot, index);
+    const startsEmpty = fleetOutgoing.startsEmpty ?? [];
+    const { evaluations, storageFaults } = await checkAllStorage(
+      this.#deps,
+      this.#addInferredDependencies([...results, ...rest], snapshot, index),
+      (name) => (startsEmpty.includes(name) ? 'any' : 'rollback' in imageOptions ? 'on-disk' : undefined),
+    );
     const renames = await this.#checkRenames(evaluations, snapshot, index, outgoing);
     const kept = [
       ...[...renames.values()].flatMap(listKeptStacks),
@@ -117,7 +124,8 @@ export class StackEvaluator {
       leaving,
       renames,
       conflicts,
-      startsEmpty: fleetOutgoing.startsEmpty ?? [],
+      storageFaults,
+      startsEmpty,
       acceptsLoss: fleetOutgoing.acceptsLoss ?? [],
     };
     for (const evaluation of evaluations.filter((candidate) => candidate.kind === 'evaluated')) {
@@ -242,6 +250,7 @@ export class StackEvaluator {
     let resolved: Resolved;
     try {
       rediscoverGeneration(this.#deps.state, name, getTreeDir(this.#deps.settings.stateDir, name), index);
+      rediscoverRetirement(this.#deps, name, index);
       await recordDeclaredVolumes(this.#deps, this.#resolver, name);
       resolved = await this.#resolver.resolve(stack, snapshot);
       await assertSameRuntime(this.#deps, stack, resolved.desired, index);
@@ -266,6 +275,7 @@ export class StackEvaluator {
     return {
       ...(await this.#compare(stack, snapshot, resolved, evaluated.images, index)),
       rolledBackFrom: evaluated.rolledBackFrom,
+      allowedLoss: evaluated.allowedLoss,
     };
   }
 
@@ -276,6 +286,7 @@ export class StackEvaluator {
     return {
       ...(await this.#compare(stack, snapshot, resolved, evaluated.images, evaluated.index)),
       rolledBackFrom: evaluated.rolledBackFrom,
+      allowedLoss: evaluated.allowedLoss,
     };
   }
 
@@ -310,7 +321,7 @@ export class StackEvaluator {
     const comparison = this.#node.runtime(stack.runtime).compare(input);
     const rebuilding = unpinLostBuilds(images, comparison.diff, index);
     if (rebuilding) return this.#compare(stack, snapshot, resolved, rebuilding, index);
-    return {
+    const evaluated: EvaluatedStack = {
       kind: 'evaluated',
       name: stack.name,
       stack: withoutOmittedFiles(stack, desired),
@@ -324,6 +335,7 @@ export class StackEvaluator {
       dependencies: listDeclaredDependencies(stack).map((name) => ({ stack: name, kind: 'declared' })),
       rolledBackFrom: null,
     };
+    return { ...evaluated, storageUpdate: await reviewRunningStack(this.#deps, evaluated) };
   }
 
   /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */

@@ -1,24 +1,20 @@
 // Lists the data that a stack has on its node, and that it would not find on another. The checks are read-only.
-import { join } from 'node:path';
+
 import { listAnonymousMounts, listProjectContainers } from '../../core/diff/containers.ts';
 import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import { listServiceMounts } from '../../core/state/desired-mounts.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
+import { getHostPath } from '../../core/storage/location.ts';
+import { listDefinedUses } from '../../core/storage/stack-uses.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
-import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import { holdsData, inspectLocation } from '../storage/inspect-location.ts';
 
 /** Returns the dependencies of a node, or throws NODE_UNKNOWN. */
 export type NodeLocator = (node: string) => Dependencies;
 
 const OTHER_NODE_TIMEOUT_MS = 10_000;
-
-/** Each host has its own sockets, devices, clock and logs, which services often mount without `:ro`. */
-const HOST_RESOURCE =
-  /\.sock$|^\/$|^\/(?:dev|proc|sys|run|var\/run|var\/log|lib\/modules|etc\/(?:localtime|timezone|machine-id))(?:\/|$)/;
 
 /** Limits a look at another node, so that one which drops all packets cannot hold up this node's stacks. */
 export async function withNodeTimeout<T>(node: string, work: Promise<T>): Promise<T> {
@@ -41,13 +37,6 @@ export const listAnonymousVolumes = (index: ObservedIndex, project: string): rea
   ),
 ];
 
-const listDeclaredAnonymous = ({ desired }: Applied): readonly string[] =>
-  desired.services.flatMap((service) =>
-    listServiceMounts(service)
-      .filter(({ kind, name }) => kind === 'volume' && name === '')
-      .map(({ destination }) => `${destination} of ${service.name}`),
-  );
-
 const describeAnonymous = (where: string): string => `the anonymous volume at ${where}`;
 
 /**
@@ -55,20 +44,16 @@ const describeAnonymous = (where: string): string => `the anonymous volume at ${
  * cannot be checked counts as data.
  */
 export async function listNodeData(locate: NodeLocator, applied: Applied): Promise<readonly string[]> {
-  const mounts = applied.desired.services.flatMap(listServiceMounts);
+  const uses = listDefinedUses(applied.desired);
   const volumes = [
-    ...mounts.filter(({ name }) => name !== '').map(({ name }) => `volume ${name}`),
-    ...[...listDeclaredAnonymous(applied), ...(applied.anonymousVolumes ?? [])].map(describeAnonymous),
+    ...uses.flatMap(({ service, target, location }) => {
+      if (location.kind !== 'volume') return [];
+      return location.name === '' ? describeAnonymous(`${target} of ${service}`) : `volume ${location.name}`;
+    }),
+    ...(applied.anonymousVolumes ?? []).map(describeAnonymous),
   ];
   if (volumes.length > 0) return [...new Set(volumes)];
-  const folders = mounts
-    .filter(
-      ({ source, isWritable }) =>
-        isWritable &&
-        source.startsWith('/') &&
-        (source.includes(`/stacks/${applied.stack}/`) || !HOST_RESOURCE.test(source)),
-    )
-    .map(({ source }) => source);
+  const folders = uses.flatMap(({ location, isWritable }) => (isWritable && getHostPath(location)) || []);
   // The folders of a Swarm stack are on whichever nodes ran its tasks.
   if (applied.desired.swarm) return [...new Set(folders)].map((folder) => `any data in ${folder}`);
   const node = getNodeName(applied.stack);
@@ -87,17 +72,12 @@ async function inspectNode(
   applied: Applied,
   folders: readonly string[],
 ): Promise<readonly string[]> {
-  const { stack, project, desired } = applied;
+  const { stack, project } = applied;
   const index = indexObserved(await deps.engine.observe({ inspect: 'known' }));
   const found = listAnonymousVolumes(index, project).map(describeAnonymous);
-  const tree = getTreeDir(deps.settings.stateDir, stack);
-  const written = listWrittenFiles(deps.store, stack);
-  for (const location of folders) {
-    const { overlay } = desired;
-    const path =
-      pathWithin(tree, location) ?? overlay?.paths.find((other) => join(overlay.directory, other) === location);
-    const query = { location, path: path ?? '', files: path === undefined ? [] : written, isWritable: true };
-    if ((await findLocalData(deps, query)).length > 0) found.push(`the data in ${location}`);
+  for (const path of folders) {
+    const contents = await inspectLocation(deps, { kind: 'path', node: getNodeName(stack), path }, { stack });
+    if (holdsData(contents)) found.push(`the data in ${path}`);
   }
   return found;
 }

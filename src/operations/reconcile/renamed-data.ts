@@ -1,15 +1,18 @@
 // Lists the data that a stack would not find under its new name. The checks are read-only.
 import { join, relative, resolve } from 'node:path';
-import { listAnonymousMounts, listProjectContainers } from '../../core/diff/containers.ts';
 import { findSuccessorService } from '../../core/plan/renames.ts';
-import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import type { Applied } from '../../core/state/applied.ts';
-import type { DesiredService } from '../../core/state/desired.ts';
-import { listServiceMounts } from '../../core/state/desired-mounts.ts';
+import { getNodeName } from '../../core/state/stack-id.ts';
+import type { Finding } from '../../core/storage/compare-storage.ts';
+import { getHostPath, isAnonymous } from '../../core/storage/location.ts';
+import { listDefinedUses, listObservedUses, mergeUses } from '../../core/storage/stack-uses.ts';
+import { listModelUses } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import { type DataFinding, inspectFindings } from '../storage/check-storage.ts';
+import { holdsData } from '../storage/inspect-location.ts';
+import { createLocator } from '../storage/swarm-nodes.ts';
 
 export interface LostData {
   /** For example `volume shop_data`. */
@@ -25,80 +28,73 @@ export async function listLostData(
   former: Applied,
   evaluated: EvaluatedStack,
 ): Promise<readonly LostData[]> {
-  const { services } = former.desired;
-  const continued = services.filter((service) => findSuccessorService(service, evaluated.resolved.desired));
-  // The data of a service that the commit removes is not missed. Without a match, any service may have been renamed.
-  const relevant = continued.length > 0 ? continued : services;
   const lost = [
-    ...listLostVolumes(former, relevant, evaluated),
-    ...(await listLostFolders(deps, former, relevant, evaluated)),
+    ...(await listLostStorage(deps, former, evaluated)),
     ...(await listLostEnvFiles(deps, former, evaluated)),
     ...(await listLostSecrets(deps, former, evaluated)),
   ];
   return [...new Map(lost.map((entry) => [entry.what, entry])).values()];
 }
 
-function listLostVolumes(
-  former: Applied,
-  services: readonly DesiredService[],
-  { resolved: { desired }, index }: EvaluatedStack,
-): readonly LostData[] {
-  const mounted = new Set(desired.services.flatMap((service) => service.volumes));
-  const named = former.desired.volumes.filter(
-    ({ key, name }) =>
-      // The volumes of a Swarm stack may be on any of its nodes.
-      (index.volumes.has(name) || former.desired.swarm !== undefined) &&
-      !mounted.has(name) &&
-      (services.some(({ volumes }) => volumes.includes(name)) || desired.volumes.some((other) => other.key === key)),
-  );
-  const anonymous = listProjectContainers(index, former.project)
-    .filter((container) => services.some(({ name }) => name === container.service))
-    .flatMap((container) => listAnonymousMounts(container).map((target) => `${target} of ${container.service}`));
-  return [
-    ...named.map(({ key, name }) => ({
-      what: `volume ${name}`,
-      remedy: `declare the volume ${key} with \`name: ${name}\``,
-    })),
-    ...anonymous.map((where) => ({ what: `the anonymous volume at ${where}`, remedy: null })),
-  ];
-}
-
-async function listLostFolders(
+async function listLostStorage(
   deps: Dependencies,
   former: Applied,
-  services: readonly DesiredService[],
-  { resolved }: EvaluatedStack,
+  evaluated: EvaluatedStack,
 ): Promise<readonly LostData[]> {
-  const { desired } = resolved;
-  const mounted = listMountSources(await resolved.modelText()).map(({ path }) => resolve(path));
+  const { name, index, resolved } = evaluated;
+  const recorded = deps.state.stack.storage.get(former.stack)?.uses ?? listDefinedUses(former.desired, index);
+  const { observed, absent } = mergeUses(listObservedUses(former.desired, index), recorded);
+  const continued = former.desired.services.filter((service) => findSuccessorService(service, resolved.desired));
   const tree = getTreeDir(deps.settings.stateDir, former.stack);
-  const { overlay } = former.desired;
-  const files = listWrittenFiles(deps.store, former.stack);
-  const lost: LostData[] = [];
-  for (const service of former.desired.services)
-    for (const { source, destination, isWritable } of listServiceMounts(service)) {
-      if (!source.startsWith('/') || mounted.includes(source)) continue;
-      const successor = findSuccessorService(service, desired);
-      const replacement = (successor ? [successor] : desired.services)
-        .flatMap(listServiceMounts)
-        .find((mount) => mount.destination === destination);
-      if (!replacement && !services.includes(service)) continue;
-      const inTree = pathWithin(tree, source);
-      const path = inTree ?? overlay?.paths.find((other) => join(overlay.directory, other) === source);
-      // Git restores a read-only mount in the project folder. Another host path matters if it contains the old name.
-      if (path === undefined ? !replacement || !source.includes(former.project) : inTree !== null && !isWritable)
-        continue;
-      const query = { location: source, path: path ?? '', files: path === undefined ? [] : files, isWritable };
-      const mayBeElsewhere = former.desired.swarm !== undefined && path === undefined;
-      if (!mayBeElsewhere && (await findLocalData(deps, query)).length === 0) continue;
-      const target = replacement?.source && locateTarget(deps, replacement.source, desired.stack, inTree === null);
-      lost.push({
-        what: `the data in ${source}`,
-        remedy: target ? `move ${source} to ${target}` : null,
-        isInUse: true,
-      });
-    }
-  return lost;
+  const isRelevant = ({ kind, use: { service, location, isWritable }, replacement }: Finding): boolean => {
+    if (kind === 'replaced') return false;
+    // The data of a service that the commit removes is not missed. Without a match, any service may have been renamed.
+    if (!replacement && continued.length > 0 && !continued.some(({ name }) => name === service)) return false;
+    if (isWritable || location.kind === 'volume') return true;
+    // Git restores a read-only mount in the project folder. Another path matters if it goes with the old name.
+    const isInOverlay = deps.hostFiles.overlay !== null && pathWithin(deps.hostFiles.overlay, location.path) !== null;
+    return (
+      pathWithin(tree, location.path) === null &&
+      replacement !== null &&
+      (isInOverlay || location.path.includes(former.project))
+    );
+  };
+  const findings = await inspectFindings({
+    stack: former.stack,
+    before: [...observed, ...absent],
+    after: listModelUses(await resolved.modelText(), { node: getNodeName(name), index }),
+    locate: createLocator(deps, index),
+    isRelevant,
+  });
+  return findings.flatMap((finding) => describeLoss(deps, former, evaluated, finding) ?? []);
+}
+
+function describeLoss(
+  deps: Dependencies,
+  { stack, desired }: Applied,
+  { name, index }: EvaluatedStack,
+  { use: { service, target, location }, replacement, contents }: DataFinding,
+): LostData | null {
+  // The storage of a Swarm service without tasks may be on any node.
+  const mayBeElsewhere = desired.swarm !== undefined && location.swarmNode === undefined;
+  if (location.kind === 'volume') {
+    // Even an empty volume counts, because the old stack may write to it until it is pruned.
+    if (!desired.swarm && !index.volumes.has(location.name)) return null;
+    if (isAnonymous(location)) return { what: `the anonymous volume at ${target} of ${service}`, remedy: null };
+    const key = desired.volumes.find((volume) => volume.name === location.name)?.key;
+    return {
+      what: `volume ${location.name}`,
+      remedy: key === undefined ? null : `declare the volume ${key} with \`name: ${location.name}\``,
+    };
+  }
+  if (!mayBeElsewhere && !holdsData(contents)) return null;
+  const isOnHost = pathWithin(getTreeDir(deps.settings.stateDir, stack), location.path) === null;
+  const to = replacement && getHostPath(replacement.location);
+  return {
+    what: `the data in ${location.path}`,
+    remedy: to === null ? null : `move ${location.path} to ${locateTarget(deps, to, name, isOnHost)}`,
+    isInUse: true,
+  };
 }
 
 /** Data from the overlay stays in the overlay, although the new stack does not mount a path that is missing there. */

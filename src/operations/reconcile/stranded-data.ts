@@ -1,23 +1,18 @@
-// Refuses a deploy that would cut a service off from its data, by changing the data's location or its password.
+// Refuses a deploy that would cut a service off from what no mount shows: a password, or files in an old project folder.
 // The checks are read-only: moving data is left to the operator.
 
-import { join, relative, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { listWorkloads } from '../../core/diff/workloads.ts';
 import { asFault, Fault } from '../../core/fault.ts';
 import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
 import { listMountSources } from '../../core/render/mounts/mount-sources.ts';
 import { toVolumeKey } from '../../state/scopes/volume.ts';
 import type { Dependencies } from '../dependencies.ts';
-import { checkAdoption } from '../overlay/adoption.ts';
-import { findLocalData, listWrittenFiles } from '../overlay/local-data.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getTreeDir } from '../stack-paths.ts';
+import { formatFiles, MAX_FILES_SHOWN } from '../storage/inspect-location.ts';
 
-const MAX_FILES_SHOWN = 5;
 const MAX_FILES_SEARCHED = 10_000;
-
-const formatFiles = (stranded: readonly string[]): string =>
-  `${stranded.join(', ')}${stranded.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
 
 /**
  * Returns the error that blocks the deploy, or null. It never throws: a check that cannot run blocks the deploy too.
@@ -29,9 +24,7 @@ export async function checkStrandedData(deps: Dependencies, evaluated: Evaluated
     return (
       checkLostSecrets(deps, evaluated) ??
       (await checkMovedFolder(deps, evaluated)) ??
-      (await checkReinstalledElsewhere(deps, evaluated)) ??
-      (await checkMovedOverlayData(deps, evaluated)) ??
-      (await checkAdoption(deps, evaluated))
+      (await checkReinstalledElsewhere(deps, evaluated))
     );
   } catch (error) {
     return asFault(error, 'FILES_FAILED');
@@ -122,36 +115,6 @@ async function checkReinstalledElsewhere(
         { data: { stack: name, from, to } },
       );
     }
-  }
-  return null;
-}
-
-/** When a stack's folder moves in git, its data in the overlay stays at the old path. */
-async function checkMovedOverlayData(
-  deps: Dependencies,
-  { name, applied, resolved }: EvaluatedStack,
-): Promise<Fault | null> {
-  const { desired } = resolved;
-  if (!applied?.desired.overlay || applied.desired.projectDir === desired.projectDir) return null;
-  const { directory, paths } = applied.desired.overlay;
-  const tree = getTreeDir(deps.settings.stateDir, name);
-  const mounted = new Set(listMountSources(await resolved.modelText()).map(({ path }) => resolve(path)));
-  for (const path of paths) {
-    const from = join(directory, path);
-    if (mounted.has(from)) continue;
-    const files = listWrittenFiles(deps.store, name);
-    const stranded = await findLocalData(deps, { location: from, path, files, isWritable: true }, MAX_FILES_SHOWN);
-    if (stranded.length === 0) continue;
-    const to = join(
-      directory,
-      relative(tree, desired.projectDir),
-      relative(applied.desired.projectDir, join(tree, path)),
-    );
-    return new Fault(
-      'DATA_LEFT_BEHIND',
-      `the folder of ${name} moved, and ${formatFiles(stranded)} would stay behind in ${from}; the new location is ${to}`,
-      { data: { stack: name, from, to, left: stranded } },
-    );
   }
   return null;
 }

@@ -1,13 +1,16 @@
 // Stores the conditions and the event that result from a reconcile, for both the controller and the CLI.
+
 import { computeStatus } from '../../core/status/compute-status.ts';
 import type { StackEvent } from '../../core/status/event.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { recentHeals } from '../../core/status/heal-backoff.ts';
 import { summarizeHealth } from '../../core/status/health.ts';
 import type { Outcome, Requeue, RevisionVerification } from '../../core/status/outcome.ts';
+import { describeUnplanned } from '../../core/storage/record.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { storeStorageUpdate } from '../storage/track-storage.ts';
 
 export interface StatusUpdate {
   readonly requeue: Requeue;
@@ -37,12 +40,14 @@ export function updateStackStatus(
   const { evaluated, outcome } = result;
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
+  if (evaluated) storeStorageUpdate(deps, evaluated);
   const status = computeStatus({
     nowMs,
     previous: store.conditions(stack),
     revision,
     appliedRevision: store.applied(stack)?.revision ?? '',
     rolledBack: evaluated?.rolledBackFrom?.reason ?? null,
+    lostData: describeUnplanned(stack, deps.state.stack.storage.get(stack)),
     verified: result.verified,
     // While the vault or the engine is unavailable, the stack's state is unknown, not failed.
     outcome: outcome.kind === 'failed' && isOutageCode(outcome.fault.code) ? { ...outcome, kind: 'unknown' } : outcome,

@@ -9,6 +9,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import type { Applied, Attempt } from '../../core/state/applied.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import type { Health } from '../../core/status/health.ts';
+import type { LeftBehind, StorageUpdate } from '../../core/storage/record.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
 import type { Resolved } from './resolved.ts';
 
@@ -26,6 +27,12 @@ export interface EvaluatedStack {
   readonly attempt: Attempt | null;
   /** The stacks to deploy before this one. */
   readonly dependencies: readonly Dependency[];
+  /** The data that the changes will leave behind. Only `evaluate` sets it. */
+  readonly leftBehind?: readonly LeftBehind[];
+  /** Set if the record of the stack's storage is out of date. */
+  readonly storageUpdate?: StorageUpdate | undefined;
+  /** The data that the deploy may leave whatever the stack's setting says: any for `--without-data`. */
+  readonly allowedLoss?: 'on-disk' | 'any' | undefined;
   /** After a rollback, the rejected revision that this older one replaces. Otherwise null. */
   readonly rolledBackFrom: { readonly revision: string; readonly reason: string } | null;
 }

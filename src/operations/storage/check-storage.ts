@@ -1,11 +1,12 @@
 // Compares storage and looks into the locations of the findings. Without a finding, it makes no call.
+import { join } from 'node:path';
 import { type Carried, compareStorage, type Finding } from '../../core/storage/compare-storage.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import type { Use } from '../../core/storage/uses.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type Contents, holdsData, type InspectOptions, inspectLocation } from './inspect-location.ts';
 
-export interface StorageCheck {
+export interface StorageCheck extends Pick<InspectOptions, 'guessesInPreview'> {
   /** The stack that has the data now. */
   readonly stack: string;
   readonly before: readonly Use[];
@@ -31,13 +32,15 @@ export async function checkStorage(check: StorageCheck): Promise<readonly DataFi
 /** Also returns the findings whose locations are empty or missing. */
 export async function inspectFindings(check: StorageCheck): Promise<readonly DataFinding[]> {
   const { stack, before, after, carried, others, locate, isRelevant = ({ use }) => use.isWritable } = check;
+  const { guessesInPreview } = check;
   const found: DataFinding[] = [];
   for (const finding of compareStorage(before, after, carried, others).filter(isRelevant)) {
     const { use, except } = finding;
     const deps = await locate(use.location);
     if (deps && (await leadsToSameData(deps, finding))) continue;
     const options = { stack, except, isWritable: use.isWritable, tracked: check.findTracked?.(finding) };
-    found.push({ ...finding, contents: await inspectLocation(deps, use.location, options) });
+    const contents = await inspectLocation(deps, use.location, { ...options, guessesInPreview });
+    if (!deps || !(await isOnSharedDisk(deps, locate, finding, contents))) found.push({ ...finding, contents });
   }
   return found;
 }
@@ -56,4 +59,23 @@ async function leadsToSameData({ hostFiles }: Dependencies, { use, replacement }
     // The look into the location reports the failure.
     return false;
   }
+}
+
+/** Swarm nodes often mount one network file system at the same path. Then both show the very same file. */
+async function isOnSharedDisk(
+  deps: Dependencies,
+  locate: StorageCheck['locate'],
+  { use, replacement }: Finding,
+  { files: [file] }: Contents,
+): Promise<boolean> {
+  const [from, to] = [use.location, replacement?.location];
+  const path = getHostPath(from);
+  if (!to?.swarmNode || !from.swarmNode || file === undefined || path === null || path !== getHostPath(to))
+    return false;
+  const identify = async (node: Dependencies | null): Promise<string | undefined> => {
+    const stat = await ((await node?.hostFiles.getSides?.())?.node ?? node?.hostFiles)?.stat(join(path, file));
+    return stat?.kind === 'file' ? stat.fingerprint : undefined;
+  };
+  const [old, next] = await Promise.all([identify(deps), identify(await locate(to))]).catch(() => []);
+  return old !== undefined && old === next;
 }

@@ -1,4 +1,5 @@
 // Looks whether a location holds data. It only reads, and what it cannot read counts as data.
+import { join } from 'node:path';
 import { asFault } from '../../core/fault.ts';
 import { getHostPath, type Location } from '../../core/storage/location.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -19,6 +20,9 @@ export interface Contents {
 
 export const holdsData = ({ state }: Contents): boolean => state === 'filled' || state === 'unreadable';
 
+export const formatFiles = (files: readonly string[]): string =>
+  `${files.join(', ')}${files.length < MAX_FILES_SHOWN ? '' : ' and more'}`;
+
 export interface InspectOptions {
   /** The stack whose deployed files are no data, in its project folder and in the overlay. */
   readonly stack: string;
@@ -28,6 +32,8 @@ export interface InspectOptions {
   readonly tracked?: Pick<LocalDataQuery, 'path' | 'files'> | undefined;
   /** In a read-only mount, an edited file from git is no data. Default: true. */
   readonly isWritable?: boolean;
+  /** The preview of a pull request may not read the host. With this, it assumes data instead of throwing. */
+  readonly guessesInPreview?: boolean | undefined;
 }
 
 /** `deps` are those of the node that has the location, or null if it is not configured. Throws only NOT_PREVIEWED. */
@@ -43,12 +49,28 @@ export async function inspectLocation(
     return await inspectVolume(deps, location.kind === 'volume' ? location.name : '');
   } catch (error) {
     const fault = asFault(error, 'FILES_FAILED');
-    if (fault.code === 'NOT_PREVIEWED') throw fault;
+    if (fault.code === 'NOT_PREVIEWED' && !options.guessesInPreview) throw fault;
+    if (fault.code === 'NOT_PREVIEWED') return guessContents(deps, location, options.stack);
     return fault.code === 'PAYLOAD_MISSING' ? { state: 'missing', files: [] } : toUnreadable(fault.message);
   }
 }
 
 const toUnreadable = (problem: string): Contents => ({ state: 'unreadable', files: [], problem });
+
+/** A preview may list the names in a project folder. */
+async function guessContents({ files, settings, store }: Dependencies, location: Location, stack: string) {
+  const [directory, folder] = [getTreeDir(settings.stateDir, stack), getHostPath(location)];
+  if (folder === null || pathWithin(directory, folder) === null)
+    return toUnreadable('a preview does not read the host');
+  const names = await files.listUntracked({
+    directory,
+    written: store.written(stack),
+    folder,
+    except: join(directory, '.git'),
+    limit: 1,
+  });
+  return { state: names.length > 0 ? 'filled' : 'empty', files: [] } as const;
+}
 
 async function inspectVolume({ payloads }: Dependencies, name: string): Promise<Contents> {
   const contents =

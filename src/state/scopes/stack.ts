@@ -7,6 +7,7 @@ import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
+import type { StorageRecord } from '../../core/storage/record.ts';
 import type { OnceRecord, StoredActionLog } from '../../ports/hooks.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { FailingBackup, LastBackup, ReusablePayload, StoredBackupSchedule } from '../records/backup.ts';
@@ -28,6 +29,10 @@ export function defineStackScope(store: StateStore) {
     uninstallPhases: define<readonly string[]>('uninstalling/'),
     /** Describes the data that an uninstall left on the stack's node, so that the stack does not start empty on another. */
     leftData: define<readonly string[]>('left-data/', { clearOn: ['purge', 'drill-end'] }),
+    /** It survives an uninstall, because the data does. */
+    storage: define<StorageRecord>('storage/', { clearOn: ['purge', 'drill-end'] }),
+    /** The last mark of a moved stack on its engine, with the reason of its hold. That is null once it is removed. */
+    retiredMarks: define<{ readonly id: string; readonly reason: string | null }>('retired-mark/'),
     /** The deployment before the current one, which is the default target of a rollback. */
     previous: define<{ readonly revision: string; readonly digest: string; readonly images?: ImagePins }>('previous/', {
       clearOn: ['purge', 'drill-end'],

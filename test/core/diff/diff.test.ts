@@ -552,31 +552,3 @@ describe('external networks and volumes', () => {
     expect(result.changes.map((change) => change.repair)).toEqual(['create']);
   });
 });
-
-describe('a mount that switches to another volume', () => {
-  const volume = (key: string, name: string, external = false) => ({ key, name, external, hash: external ? '' : 'v' });
-  const existing = (name: string, project = 'shop') => ({ name, project, key: 'data', configHash: 'v' });
-  const diffSwitch = (wanted: ReturnType<typeof volume>, volumes: readonly ReturnType<typeof existing>[]) =>
-    diff({
-      desired: desired([service({ volumes: [wanted.name], volumeAt: { '/d': wanted.name } })], { volumes: [wanted] }),
-      index: observed([container({ mounts: [{ kind: 'volume', name: 'one', source: '', destination: '/d' }] })], {
-        volumes,
-      }),
-    });
-  const EMPTY = expect.stringMatching(/volume one .*web \(\/d\).*empty volume two/);
-  const EXISTING = expect.stringMatching(/volume one .*web \(\/d\).*existing volume two/);
-
-  it.each([
-    ['a new volume', volume('data', 'two'), [existing('one')], [EMPTY], [EMPTY]],
-    ['an existing volume', volume('data', 'two'), [existing('one'), existing('two')], [EXISTING], []],
-    ['an external volume', volume('data', 'two', true), [existing('one'), existing('two', '')], [EXISTING], []],
-    ['the same volume', volume('data', 'one'), [existing('one')], [], []],
-    ['an old volume that the stack does not own', volume('data', 'two'), [existing('one', '')], [], []],
-    ['the generation of a restore', volume('data', 'shop_data_g2'), [existing('one')], [], []],
-  ])('is never refused, and warns if data is left behind: %s', (_, wanted, volumes, warnings, leaves) => {
-    const result = diffSwitch(wanted, volumes);
-    expect(result.warnings).toEqual(warnings);
-    expect(result.leaves ?? []).toEqual(leaves);
-    expect(result.changes.map((change) => change.repair)).not.toContain('refuse');
-  });
-});

@@ -15,7 +15,11 @@ describe('discovery', () => {
     });
     expect(names).toEqual(['deploy', 'homelab', 'one@a', 'swarm', 'two@a']);
     expect(written).toMatchObject({
-      'fleet.yaml': { name: 'homelab', discover: ['.', '.deploy/', 'hosts/a/*/'], defaults: { adopt: true } },
+      'fleet.yaml': {
+        name: 'homelab',
+        discover: ['.', '.deploy/', 'hosts/a/*/'],
+        defaults: { adopt: true, onDataLeft: 'refuse' },
+      },
       '.deploy/stack.yaml': { files: ['docker-compose.prod.yml'] },
       'stacks/swarm.yaml': { files: ['../swarm/stack.yml'] },
     });

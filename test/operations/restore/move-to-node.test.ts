@@ -34,6 +34,25 @@ describe('a move to another node', () => {
     expect(world.ctx.deps.store.applied('shop@b')).toMatchObject({ prune: true });
   });
 
+  it('marks the old copy on its engine, so that a controller without state holds it until it is resumed', async () => {
+    const fleet = await Fleet.deploy();
+    await fleet.run(await fleet.plan());
+    const { ctx, sim } = fleet.world;
+    for (const stack of ['shop@a', 'shop@b']) ctx.deps.state.clearStack(stack, 'purge');
+    ctx.deps.state.stack.retiredMarks.delete('shop@a');
+    expect(findReplacement(ctx.deps, 'shop@a')).toBeNull();
+    const node = ctx.forNode('a');
+    const [snapshot, index] = [await ctx.reader.read(await sim.source.fetch()), await node.observer.observe('all')];
+    await node.revisions.evaluate(['shop@a'], snapshot, index);
+    expect(findReplacement(ctx.deps, 'shop@a')).toBe('shop@b');
+
+    liftHolds(ctx, 'shop@a');
+    await stopReplacedCopies(node, index, never);
+    await node.revisions.evaluate(['shop@a'], snapshot, index);
+    expect(findReplacement(ctx.deps, 'shop@a')).toBeNull();
+    expect([...fleet.engine('a').engine.volumes.keys()]).toEqual(['shop_data']);
+  });
+
   it('recreates nothing if the commit comes before the request', async () => {
     const fleet = await Fleet.deploy();
     await fleet.push(declare('b'));

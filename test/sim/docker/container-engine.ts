@@ -368,6 +368,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       call({ method: 'pull', mutating: true, target: image, signal }, () => pullSimImage(world, image)),
     readRegistryDigest: (image, signal) =>
       call({ method: 'readRegistryDigest', mutating: false, target: image, signal }, () => readSimDigest(world, image)),
+    listImageVolumes: () => Promise.reject(new Fault('ENGINE_REFUSED', 'the simulator knows no image volumes')),
     tagImage: (id, reference, signal) =>
       call({ method: 'tagImage', mutating: true, target: reference, signal }, () => {
         const image = engine.images.get(id);

@@ -104,6 +104,14 @@ export function StackSummary({ status }: { readonly status: StackStatus }) {
             {reason}
           </Banner>
         ))}
+      {status.leftBehind && (
+        <Banner tone="warn" title="Data was left behind">
+          {status.leftBehind.map(({ message }) => (
+            <div key={message}>{message}</div>
+          ))}
+          Once you have dealt with it, run <code>windlass stack acknowledge {stack}</code>.
+        </Banner>
+      )}
       {(backup?.failing || backup?.overdueSinceMs) && (
         <Banner
           tone="warn"

@@ -10,6 +10,7 @@ import type {
   ObservedNetwork,
   ObservedVolume,
 } from '../../../core/state/observed.ts';
+import { parseRetiredLabels } from '../../../core/state/retired-mark.ts';
 import { readBacking } from '../../../core/storage/location.ts';
 import { NAMESPACE_LABEL } from '../../../core/swarm/objects.ts';
 
@@ -156,6 +157,7 @@ export function toObservedNetwork(api: ApiNetwork): ObservedNetwork {
 export function toObservedVolume(api: ApiVolume): ObservedVolume {
   const labels = api.Labels ?? {};
   const backing = readBacking(api.Driver, api.Options);
+  const retired = parseRetiredLabels(labels);
   return {
     name: api.Name,
     project: labels[composeLabel.project] ?? '',
@@ -163,6 +165,7 @@ export function toObservedVolume(api: ApiVolume): ObservedVolume {
     configHash: labels[composeLabel.configHash] ?? '',
     ...(labels[NAMESPACE_LABEL] ? { namespace: labels[NAMESPACE_LABEL] } : {}),
     ...(LABELS.restore in labels ? { isRestored: true } : {}),
+    ...(retired ? { retired } : {}),
     ...(backing === null ? { isInMemory: true } : {}),
     ...(backing?.device || backing?.share ? { backing } : {}),
   };

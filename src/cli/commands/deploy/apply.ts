@@ -28,7 +28,7 @@ export const command: Command = {
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     'without-data': {
       type: 'boolean',
-      help: 'deploy new stacks without waiting for their approved restore, and named ones without the data on their former node or runtime',
+      help: 'deploy new stacks without waiting for their approved restore, and named ones although they leave data behind',
     },
     'accept-loss': {
       type: 'boolean',

@@ -4,6 +4,10 @@ import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import type { Command } from '../../command.ts';
 
+const WITHOUT_DATA = {
+  'without-data': { type: 'boolean', help: 'let Swarm delete the anonymous volumes of the tasks that end' },
+} as const;
+
 const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
   path: ['stack', action],
   summary,
@@ -11,9 +15,11 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
   example: `windlass stack ${action} shop`,
   arity: [1, 1],
   drains: true,
-  async run({ io, json, args, openApp, call }) {
+  ...(action === 'start' ? {} : { flags: WITHOUT_DATA }),
+  async run({ io, json, flags, args, openApp, call }) {
     const stack = args[0] ?? '';
-    const result = await (await openApp('state')).stacks.changeRunState({ stack, action }, call);
+    const withoutData = flags['without-data'] === true;
+    const result = await (await openApp('state')).stacks.changeRunState({ stack, action, withoutData }, call);
     const { containers, unhooked: skippedHooksReason } = result;
     if (json) io.json(result);
     else for (const name of containers) io.print(name);
@@ -44,7 +50,8 @@ export const scale: Command = {
   example: 'windlass stack scale shop web=3',
   arity: [2, 100],
   drains: true,
-  async run({ io, json, args, openApp, call }) {
+  flags: WITHOUT_DATA,
+  async run({ io, json, flags, args, openApp, call }) {
     const [stack = '', ...pairs] = args;
     const replicas = new Map<string, number>();
     for (const pair of pairs) {
@@ -54,7 +61,10 @@ export const scale: Command = {
       replicas.set(service, Number(count));
     }
     const app = await openApp('state');
-    const result = await app.stacks.scale({ stack, replicas: Object.fromEntries(replicas) }, call);
+    const result = await app.stacks.scale(
+      { stack, replicas: Object.fromEntries(replicas), withoutData: flags['without-data'] === true },
+      call,
+    );
     if (json) io.json(result);
     else for (const change of result.scaled) io.print(`${change.service}: ${change.before} → ${change.after}`);
     return 0;

@@ -50,6 +50,9 @@ export const stackSettingFields = {
     }),
   ),
   onFailure: Type.Optional(oneOf(['hold', 'rollback'], { description: '`hold` or `rollback`', default: 'hold' })),
+  onDataLeft: Type.Optional(
+    oneOf(['refuse', 'warn', 'allow'], { description: '`refuse`, `warn` or `allow`', default: 'warn' }),
+  ),
   oneShotAttempts: Type.Optional(
     Type.Integer({
       minimum: 1,

@@ -29,6 +29,7 @@ export type StackSettings = Pick<
   | 'prune'
   | 'adopt'
   | 'onFailure'
+  | 'onDataLeft'
   | 'healStoppedAfterMs'
   | 'oneShotAttempts'
   | 'imageSchedule'
@@ -57,6 +58,7 @@ export function resolveSettings(
     prune: setting('prune') ?? true,
     adopt: setting('adopt') ?? false,
     onFailure: setting('onFailure') ?? 'hold',
+    onDataLeft: setting('onDataLeft') ?? 'warn',
     healStoppedAfterMs: parseDuration(setting('healStoppedAfter') ?? '0s') ?? 0,
     oneShotAttempts: setting('oneShotAttempts') ?? 3,
     ...(imageSchedule && validateSchedule(imageSchedule) === null ? { imageSchedule } : {}),

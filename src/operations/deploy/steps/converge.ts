@@ -8,8 +8,8 @@ import { Fault } from '../../../core/fault.ts';
 import { withChangedContainers } from '../../../core/hook/owed-phases.ts';
 import { formatChange } from '../../../core/plan/format.ts';
 import type { Step } from '../../../engine/step.ts';
-import { publishEvent } from '../../../state/event-bus.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { beginStorageChange, confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, evaluateWithSuccessor, getEvaluation } from '../deploy-run.ts';
 import { trackNewerCommit } from '../newer-commit.ts';
 
@@ -36,33 +36,6 @@ function createStillDiffersFault(changes: readonly Change[]): Fault {
   return changes.every((change) => change.cause === 'file-edited')
     ? new Fault('FILE_REWRITTEN', `the service modifies a tracked file each time it starts; ${message}`)
     : new Fault('STILL_DIFFERS', message);
-}
-
-const MAX_EVENTS_SEARCHED = 100;
-
-/**
- * Warns that a service is switching to a new, empty volume. This can only be detected before that volume exists. Every
- * attempt prints the warning, but each revision gets one event.
- */
-function warnAboutDetachedVolumes(
-  { deps }: DeployRun,
-  evaluated: EvaluatedStack,
-  ctx: { note(line: string): void },
-): void {
-  const revision = evaluated.snapshot.revision.commit;
-  const warnings = evaluated.diff.leaves ?? [];
-  const recentEvents =
-    warnings.length === 0 ? [] : deps.store.events({ stack: evaluated.name, limit: MAX_EVENTS_SEARCHED });
-  for (const message of warnings) {
-    ctx.note(message);
-    if (
-      recentEvents.some(
-        (event) => event.reason === 'VolumeLeft' && event.message === message && event.revision === revision,
-      )
-    )
-      continue;
-    publishEvent(deps, { stack: evaluated.name, level: 'warning', reason: 'VolumeLeft', message, revision });
-  }
 }
 
 export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget> {
@@ -93,13 +66,15 @@ export function converge(run: DeployRun, deadlineMs: number): Step<DeployTarget>
             ? evaluateWithSuccessor(run, ctx, payload.stack)
             : getEvaluation(run, { cache: ctx.cache, fresh }, payload.stack));
           const changes = round === 1 ? evaluated.diff.changes : evaluated.diff.changes.filter(isRepeatable);
+          confirmStorage(run.deps, evaluated);
           if (changes.length === 0) break;
+          if (round === 1)
+            await beginStorageChange(run.ctx.forStack(evaluated.stack).deps, evaluated, (line) => ctx.note(line));
           if (round === 1) await run.uninstallPredecessors?.(evaluated, ctx);
           if (round > MAX_ROUNDS) throw createStillDiffersFault(changes);
           if (round === 1) {
             const attempt = store.attempt(payload.stack);
             if (attempt) store.putAttempt(withChangedContainers(attempt));
-            warnAboutDetachedVolumes(run, evaluated, ctx);
           }
           await run.ctx
             .runtimeFor(evaluated.stack)

@@ -8,6 +8,7 @@ import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
 import type { StackRuntime } from '../../runtime/stack-runtime.ts';
+import { confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
 import { createWaitReporter } from '../report-waiting.ts';
 
@@ -57,6 +58,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         if (superseded?.aborted) throw createSupersededFault();
         const evaluated = isCurrent ? planned : await refreshHealth(run, ctx, payload.stack);
         isCurrent = false;
+        confirmStorage(run.deps, evaluated);
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
         if (health.state === 'failed') throw await createHealthFault(runtime, health.problems);

@@ -10,6 +10,7 @@ import { abandonMove, deleteQuiesceRecords } from '../../guards/quiesce-records.
 import { withLeases } from '../../guards/with-leases.ts';
 import { markReplaced, observeStack, stopForGood } from '../../lifecycle/replaced-copies.ts';
 import { createMovingHold } from '../../reconcile/request-holds.ts';
+import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
 import { findInterruption } from '../../runtime/node-outage.ts';
 import { describeReplacement, followStack, reinstateHolds } from './follow-stack.ts';
 import {
@@ -57,6 +58,7 @@ export async function moveToNode(parent: OperationContext, plan: ClonePlan, move
   else if (applied) await uninstallSource(ctx, applied, formatRequestTrigger(id), signal);
   // The uninstall deleted the stack's state, including the hold.
   markReplaced(deps, stack, target, `the stack was moved to ${target}${help}`);
+  await updateRetiredMarks(ctx.unrouted.deps, ctx.node.name, signal);
   save({
     source: {
       stack,
@@ -107,6 +109,7 @@ async function fenceSource(ctx: OperationContext, plan: ClonePlan, move: MoveCon
   await stopSource(ctx, stack, id, signal);
   await stopForGood(ctx, stack, signal);
   markReplaced(deps, stack, target, `request ${id} is moving the stack to ${target}`);
+  await updateRetiredMarks(ctx.unrouted.deps, ctx.node.name, signal);
   save({ fencedAtMs: deps.clock.nowMs(), source: { stack, state: `stopped until ${target} is ready` } });
 }
 
@@ -140,5 +143,6 @@ async function undoMove(ctx: OperationContext, plan: ClonePlan, move: MoveContex
   }
   await restartSource(ctx, plan, move);
   await reinstateHolds(ctx, stack, holds, signal);
+  await updateRetiredMarks(ctx.unrouted.deps, ctx.node.name, signal);
   save({ isUndone: true, ...(returned ? { source: { stack, state: returned } } : {}) });
 }

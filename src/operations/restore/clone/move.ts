@@ -1,4 +1,5 @@
 // Moves a stack: stops the source, restores the target, then uninstalls the source. A failure restarts the source.
+
 import { asFault, Fault, ignoreFault } from '../../../core/fault.ts';
 import { selectOperationPhases } from '../../../core/hook/select-phases.ts';
 import { formatRequestTrigger } from '../../../core/request/run-trigger.ts';
@@ -15,6 +16,7 @@ import { withHooks } from '../../hooks/run-phase.ts';
 import { hasRestartedSinceMove, quiesceStack, unquiesceStack } from '../../lifecycle/quiesce.ts';
 import { uninstall } from '../../lifecycle/uninstall.ts';
 import { createMovedHold, createMovingHold } from '../../reconcile/request-holds.ts';
+import { updateRetiredMarks } from '../../reconcile/retired-marks.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { isTransientRestoreError } from '../run-or-resume.ts';
 import type { CloneOptions } from './clone-options.ts';
@@ -189,6 +191,7 @@ async function retireSource(
   if (help === '') store.deleteHold(stack, 'held', '');
   // The uninstall deleted the stack's state, including the hold.
   else store.putHold(stack, hold);
+  await updateRetiredMarks(ctx.unrouted.deps, ctx.node.name, signal);
   const state = `uninstalled; its volumes are orphaned${help === '' ? '' : `, and git still declares it: ${help}`}`;
   save({ source: { stack, state } });
 }

@@ -1,10 +1,12 @@
 // Creates and starts containers through Compose. The diff alone decides what is recreated, so each `up` either forces
 // the recreate or forbids it.
+
 import type { Change } from '../../../core/diff/change.ts';
 import { hasComposeHooks, hasPreStartHooks } from '../../../core/diff/compose-hooks.ts';
 import { listAnonymousMounts } from '../../../core/diff/containers.ts';
 import { startsContainer } from '../../../core/diff/stages.ts';
 import type { ConvergeRun } from './converge-run.ts';
+import { reattachVolumes } from './reattach-volumes.ts';
 import { needsComposeScaleDown, removeContainers } from './removals.ts';
 import { drainContainers, retireContainers } from './retire.ts';
 import { upUntilSuperseded } from './supersede-up.ts';
@@ -31,7 +33,7 @@ export async function createAndStart(run: ConvergeRun, changes: readonly Change[
 
   // Load the model before anything stops, because that can fail.
   const up = await run.buildUpInput([]);
-  const forced = new Set<string>();
+  const forced = new Set(await reattachVolumes(run, services, up));
   for (const name of services) {
     const outdated = created.filter(({ repair, service }) => repair === 'recreate' && service === name);
     if (outdated.length === 0) continue;

@@ -1,0 +1,21 @@
+// Acknowledges the data that a stack has left behind.
+import type { LeftBehind } from '../../core/storage/record.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { acknowledgeLeftBehind } from '../../operations/storage/track-storage.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { StackInput } from '../call.ts';
+import { notifyController } from '../system/controller-link.ts';
+import { requireStack } from './lookup.ts';
+
+export interface AcknowledgeResult extends StackInput {
+  readonly acknowledged: readonly LeftBehind[];
+}
+
+export async function acknowledgeData(ctx: OperationContext, { stack }: StackInput): Promise<AcknowledgeResult> {
+  await requireStack(ctx, stack);
+  const acknowledged = acknowledgeLeftBehind(ctx.deps, stack);
+  for (const { message, revision } of acknowledged)
+    publishEvent(ctx.deps, { stack, level: 'info', reason: 'DataAcknowledged', message, revision });
+  await notifyController(ctx, stack);
+  return { stack, acknowledged };
+}

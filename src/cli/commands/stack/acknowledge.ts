@@ -1,0 +1,26 @@
+// `windlass stack acknowledge`: confirms that the operator knows of the data that a stack has left behind.
+import { oneLine } from '../../../core/escape-text.ts';
+import { plural } from '../../../core/plural.ts';
+import type { Command } from '../../command.ts';
+
+export const command: Command = {
+  path: ['stack', 'acknowledge'],
+  summary: 'stop showing the data that a stack has left behind',
+  details: 'The data stays where it is.',
+  usage: 'STACK',
+  example: 'windlass stack acknowledge shop',
+  arity: [1, 1],
+  async run({ io, json, args, openApp }) {
+    const stack = args[0] ?? '';
+    const result = await (await openApp('state')).stacks.acknowledge({ stack });
+    const { acknowledged } = result;
+    if (json) io.json(result);
+    else for (const { message } of acknowledged) io.print(oneLine(message));
+    io.log(
+      acknowledged.length === 0
+        ? `${stack} has left no data behind`
+        : `acknowledged ${plural(acknowledged.length, 'location')}; nothing was deleted`,
+    );
+    return 0;
+  },
+};

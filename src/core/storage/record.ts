@@ -1,0 +1,76 @@
+// What Windlass remembers of a stack's storage: the mounts that it last saw, and the data that has dropped out of them.
+import type { Finding } from './compare-storage.ts';
+import { formatLocation, isSameLocation, type Location } from './location.ts';
+import type { Use } from './uses.ts';
+
+export interface RecordedUse extends Use {
+  /** A deploy has begun that was planned to end this use. */
+  readonly isLeaving?: true;
+}
+
+/** Data that a service no longer gets. It is shown until it is acknowledged, gone or mounted again. */
+export interface LeftBehind extends Pick<Use, 'service' | 'target' | 'location'> {
+  readonly kind: Finding['kind'];
+  readonly replacement: Finding['replacement'];
+  /** The relative paths below the location that stay in use. */
+  readonly except: readonly string[];
+  readonly message: string;
+  /** The service runs on other storage although no commit asked for that, so the stack is not Ready. */
+  readonly isUnplanned: boolean;
+  readonly revision: string;
+  readonly sinceMs: number;
+}
+
+export interface StorageRecord {
+  /** When the engine showed `uses`. */
+  readonly atMs: number;
+  /** They outlive their containers, so that removing one does not hide its data. */
+  readonly uses: readonly RecordedUse[];
+  readonly leftBehind: readonly LeftBehind[];
+  /** The stack has `onDataLeft: allow`, which a prune needs to know after the declaration is gone. */
+  readonly allowsDeletion?: true;
+}
+
+/** An evaluation only reads, so it leaves the write to whoever reports the stack's status. */
+export interface StorageUpdate {
+  readonly before: StorageRecord | null;
+  readonly after: StorageRecord;
+}
+
+/** An empty volume that the engine has yet to create, or one that it has. Absent if that is not known. */
+export type ReplacementState = 'empty' | 'existing' | undefined;
+
+export function describeFinding(
+  { kind, service, target, location, replacement }: Pick<LeftBehind, 'kind' | 'replacement' | keyof Where>,
+  state?: ReplacementState,
+): string {
+  const { swarmNode, ...onAnyNode } = location;
+  const host = swarmNode === undefined ? '' : ` on ${swarmNode}`;
+  const data = `${formatLocation(onAnyNode)} with the data of ${service} (${target})`;
+  if (kind === 'deleted') return `${data} is deleted with its task${host}`;
+  const fate = kind === 'replaced' ? `is no longer mounted there${host}` : `is left behind${host}`;
+  if (!replacement) return `${data} ${fate}`;
+  return `${data} ${fate}; ${replacement.service} gets ${state ? `the ${state} ` : ''}${formatLocation(replacement.location)}`;
+}
+
+type Where = Pick<Use, 'service' | 'target' | 'location'>;
+
+/** An anonymous volume without a known name is told by its mount. */
+export function isSameData(a: Where, b: Where): boolean {
+  const isUnnamed = ({ location }: Where): boolean => location.kind === 'volume' && location.name === '';
+  return isUnnamed(a) && isUnnamed(b)
+    ? a.service === b.service && a.target === b.target
+    : isSameLocation(a.location, b.location);
+}
+
+export const formatAcknowledge = (stack: string): string => `windlass stack acknowledge ${stack}`;
+
+/** Returns why the stack is not Ready, or null if its services have their data. */
+export function describeUnplanned(stack: string, record: StorageRecord | null): string | null {
+  const messages = record?.leftBehind.filter(({ isUnplanned }) => isUnplanned).map(({ message }) => message) ?? [];
+  if (messages.length === 0) return null;
+  return `${messages.join('; ')}; bring the data back, or run \`${formatAcknowledge(stack)}\``;
+}
+
+export const isVolume = (location: Location): location is Extract<Location, { kind: 'volume' }> =>
+  location.kind === 'volume';

@@ -1,0 +1,128 @@
+// Lists the storage of one stack: what the engine shows, and what it showed for the containers that are gone.
+import { listProjectContainers } from '../diff/containers.ts';
+import type { ObservedIndex } from '../diff/observed-index.ts';
+import { isStrictlyWithin } from '../paths.ts';
+import type { Desired } from '../state/desired.ts';
+import { listServiceMounts } from '../state/desired-mounts.ts';
+import { getNodeName } from '../state/stack-id.ts';
+import { getHostname } from '../swarm/constraints.ts';
+import type { ObservedSwarm, SwarmTask } from '../swarm/objects.ts';
+import { listLiveTasks, listStackServices } from '../swarm/stack-objects.ts';
+import { descend, isAnonymous, isSameLocation } from './location.ts';
+import { isVolume, type RecordedUse } from './record.ts';
+import { listContainerUses, listTaskUses, locateMount, type Use } from './uses.ts';
+
+type Stack = Pick<Desired, 'stack' | 'project' | 'swarm'>;
+
+export const listStackTasks = (swarm: ObservedSwarm, project: string): readonly SwarmTask[] =>
+  listStackServices(swarm, project).flatMap((service) => listLiveTasks(swarm, service));
+
+/** `workers` are observations of other Swarm nodes. Only a task's own node shows its anonymous volumes. */
+export function listObservedUses(
+  { stack, project, swarm: isSwarm }: Stack,
+  index: ObservedIndex,
+  workers: readonly ObservedIndex[] = [],
+): readonly Use[] {
+  const node = getNodeName(stack);
+  if (!isSwarm)
+    return listContainerUses(listProjectContainers(index, project), index, { node }).filter(
+      ({ location }) => !isVolume(location) || location.name !== '',
+    );
+  const { swarm } = index.observed;
+  if (!swarm) return [];
+  const live = new Map(listStackTasks(swarm, project).map((task) => [task.Status.ContainerStatus?.ContainerID, task]));
+  const anonymous = [index, ...workers].flatMap((engine) =>
+    engine.observed.containers.flatMap((container) => {
+      const host = swarm.nodes.find(({ ID }) => ID === live.get(container.id)?.NodeID);
+      const uses = host ? listContainerUses([container], engine, { node, swarmNode: getHostname(host) }) : [];
+      return uses.filter(({ isEphemeral }) => isEphemeral);
+    }),
+  );
+  const declared = listTaskUses(swarm, project, node).filter(
+    (use) => !use.isEphemeral || (live.has(use.container) && !anonymous.some((other) => isSameMount(use, other))),
+  );
+  // A container has a volume of this kind only if the service does not name one.
+  return [...declared, ...anonymous.filter((use) => !declared.some((other) => isSameMount(use, other)))];
+}
+
+/** The mounts of a container never change, even if an observation knows more about them than another. */
+export const isSameMount = (a: Use, b: Use): boolean =>
+  a.service === b.service &&
+  a.target === b.target &&
+  ((a.container !== undefined && a.container === b.container) || isSameLocation(a.location, b.location));
+
+export interface KnownUses {
+  readonly observed: readonly Use[];
+  /** The recorded uses that the engine no longer shows. */
+  readonly absent: readonly RecordedUse[];
+}
+
+/** What a service wrote is still its data after the mount was made read-only. */
+export function mergeUses(observed: readonly Use[], recorded: readonly RecordedUse[]): KnownUses {
+  const wasWritable = ({ location }: Use): boolean =>
+    recorded.some((use) => use.isWritable && isSameLocation(use.location, location));
+  const isOnlyReader = (use: Use): boolean =>
+    !use.isWritable && !observed.some((other) => other.isWritable && isSameLocation(other.location, use.location));
+  return {
+    observed: observed.map((use) => (isOnlyReader(use) && wasWritable(use) ? { ...use, isWritable: true } : use)),
+    absent: recorded.filter((use) => !observed.some((other) => isSameMount(use, other))),
+  };
+}
+
+/** The mounts of a stored definition. They stand in where Windlass has neither containers nor a record of them. */
+export function listDefinedUses({ stack, services }: Desired, index?: ObservedIndex): readonly Use[] {
+  const host = { node: getNodeName(stack) };
+  return services.flatMap((service) =>
+    listServiceMounts(service)
+      // A path that may contain a secret is stored as a digest.
+      .filter(({ kind, source }) => kind !== 'bind' || source.startsWith('/'))
+      .flatMap(({ kind, name, source, destination, isWritable }) =>
+        locateMount(host, { type: kind, source: name || source }, index).map((location) => ({
+          service: service.name,
+          target: destination,
+          location,
+          isWritable,
+        })),
+      ),
+  );
+}
+
+/** The writers of other Compose projects on the node. */
+export function listOtherUses({ stack, project }: Stack, index: ObservedIndex): readonly Use[] {
+  const others = index.observed.containers.filter(
+    (container) => container.project !== '' && container.project !== project && container.state === 'running',
+  );
+  return listContainerUses(others, index, { node: getNodeName(stack) }).filter(({ isWritable }) => isWritable);
+}
+
+/** Lists the parts of mounted folders that a new, deeper mount will cover. */
+export const listCoveredUses = (before: readonly Use[], after: readonly Use[]): readonly Use[] =>
+  after.flatMap(({ service, target, isWritable }) => {
+    const own = before.filter((use) => use.service === service);
+    if (!isWritable || own.some((use) => use.target === target)) return [];
+    const [parent] = own
+      .filter((use) => isStrictlyWithin(target, use.target))
+      .sort((a, b) => b.target.length - a.target.length);
+    if (parent?.location.kind !== 'path') return [];
+    return [{ ...parent, target, location: descend(parent.location, target.slice(parent.target.length + 1)) }];
+  });
+
+/**
+ * Lists the anonymous volumes that a new container can get back after the old one was removed. With several replicas,
+ * nothing tells which container had which volume.
+ */
+export function listReattachable(desired: Desired, index: ObservedIndex, recorded: readonly Use[]): readonly Use[] {
+  if (desired.swarm) return [];
+  const containers = listProjectContainers(index, desired.project);
+  const detached = recorded.filter(
+    ({ service, location }) =>
+      isVolume(location) &&
+      isAnonymous(location) &&
+      index.volumes.has(location.name) &&
+      desired.services.some(({ name, replicas }) => name === service && replicas === 1) &&
+      !containers.some((container) => container.service === service),
+  );
+  return detached.filter((use) =>
+    detached.every((other) => other === use || other.service !== use.service || other.target !== use.target),
+  );
+}

@@ -1,0 +1,65 @@
+// Recognises a stack that already runs under another project name, as after `docker compose -p` or another manager. A
+// deploy would start a second copy beside it, on empty volumes.
+import { join, relative } from 'node:path';
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { normalizeImageTag } from '../../core/diff/observed-index.ts';
+import { Fault } from '../../core/fault.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
+import { isInInventory } from '../../state/inventory.ts';
+import { isDeclared } from '../../state/undeclared-stacks.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir } from '../stack-paths.ts';
+
+/** The project folder of any Windlass installation, whose stacks are its own business. */
+const MANAGED_FOLDER = /\/stacks\/[^/]+\/tree(?:\/|$)/;
+
+/** Returns PROJECT_CONFLICT for the first deploy of such a stack. */
+export function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): Fault | null {
+  const { name, applied, attempt, snapshot, index, resolved } = evaluated;
+  const { project, swarm } = resolved.desired;
+  if (applied || attempt || swarm || listProjectContainers(index, project).length > 0) return null;
+  if (deps.source.variant?.(snapshot.revision.commit)) return null;
+  for (const other of index.containers.keys()) {
+    const containers = listProjectContainers(index, other);
+    const id = formatStackId(other, getNodeName(name));
+    if (other === '' || !isSameProject(deps, evaluated, containers)) continue;
+    if (isDeclared(snapshot.fleet, id) || isInInventory(deps, id)) continue;
+    return new Fault(
+      'PROJECT_CONFLICT',
+      `stack ${name} already runs as project ${other}, from ${containers[0]?.workingDir}, and would get a second copy without its data`,
+      {
+        data: {
+          stack: name,
+          name: other,
+          cure: `to take it over, set \`name: ${other}\` and \`adopt: true\` in stack.yaml; to run both, run \`windlass apply ${name} --without-data\``,
+        },
+      },
+    );
+  }
+  return null;
+}
+
+/**
+ * The folder decides if it is the stack's own, in the overlay or the source. Other managers keep their own clones, so a
+ * stack that is meant to adopt a project also recognises its folder in any clone, or else the very same services.
+ */
+function isSameProject(
+  { hostFiles, settings, source }: Dependencies,
+  { name, stack, resolved: { desired } }: EvaluatedStack,
+  containers: readonly ObservedContainer[],
+): boolean {
+  const shared = containers.filter(({ service }) => desired.services.some(({ name }) => name === service));
+  const workingDir = shared[0]?.workingDir;
+  if (!workingDir || MANAGED_FOLDER.test(workingDir)) return false;
+  const folder = relative(getTreeDir(settings.stateDir, name), desired.projectDir);
+  if ([hostFiles.overlay, source.spec.url].some((root) => root && join(root, folder) === workingDir)) return true;
+  if (!stack.adopt) return false;
+  if (folder !== '' && workingDir.endsWith(`/${folder}`)) return true;
+  // Portainer keeps a stack's file in a numbered folder.
+  const runs = ({ name, image }: (typeof desired.services)[number]): boolean =>
+    shared.some((other) => other.service === name && normalizeImageTag(other.image) === normalizeImageTag(image));
+  const isUnnamedFolder = folder === '' || /\/compose\/\d+$/.test(workingDir);
+  return isUnnamedFolder && shared.length === containers.length && desired.services.every(runs);
+}

@@ -1,0 +1,68 @@
+// Records on the engine that a stack was moved away, as an empty volume with labels. A controller that has lost its state
+// gets the hold back from it, and so does not start the old copy on outdated data.
+import { listProjectContainers, RUNNING } from '../../core/diff/containers.ts';
+import type { ObservedIndex } from '../../core/diff/observed-index.ts';
+import { Fault } from '../../core/fault.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import { formatRetiredLabels, toRetiredVolumeName } from '../../core/state/retired-mark.ts';
+import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { isMovedHold } from './request-holds.ts';
+
+type Records = Pick<Dependencies, 'store' | 'state'>;
+
+/** During a move under another name, the hold has neither field, and the stack may yet start again. */
+const isRetiring = (hold: Hold): boolean =>
+  isMovedHold(hold) && (hold.replacedBy !== undefined || hold.whileDeclared !== undefined);
+
+/** Lists the stacks whose mark must be added, replaced or removed. */
+export function listOutdatedMarks({ store, state }: Records): readonly string[] {
+  const marks = state.stack.retiredMarks.entries();
+  const holds = store.allHolds();
+  return [...new Set([...holds.keys(), ...marks.keys()])].filter(
+    (stack) => (holds.get(stack)?.find(isRetiring)?.reason ?? null) !== (marks.get(stack)?.reason ?? null),
+  );
+}
+
+/** Makes the marks on the node of `deps` follow the holds. It makes no call if they do. */
+export async function updateRetiredMarks(deps: Dependencies, node: string, signal: AbortSignal): Promise<void> {
+  const { store, state, clock, payloads, redact } = deps;
+  if (!payloads) return;
+  for (const stack of listOutdatedMarks(deps).filter((stack) => getNodeName(stack) === node)) {
+    const name = toRetiredVolumeName(getProjectName(stack));
+    const hold = store.holds(stack).find(isRetiring);
+    const known = state.stack.retiredMarks.get(stack);
+    // The labels of a volume cannot change, so an earlier mark has to go first.
+    await payloads.removeVolume(name, signal);
+    // The ID stays, so that an observation from before the removal does not bring a lifted hold back.
+    const id = known && (known.reason !== null || !hold) ? known.id : clock.id();
+    state.stack.retiredMarks.put(stack, { id, reason: null });
+    if (!hold) continue;
+    const labels = formatRetiredLabels({ ...hold, id, reason: redact(hold.reason) });
+    await payloads.createVolume({ kind: 'volume', name, labels }, signal).catch((error: unknown) => {
+      // Another process has just added the mark.
+      if (!(error instanceof Fault) || error.code !== 'PAYLOAD_EXISTS') throw error;
+    });
+    state.stack.retiredMarks.put(stack, { id, reason: hold.reason });
+  }
+}
+
+/** Restores the hold from a mark that the state does not know. One that it knows was lifted on purpose. */
+export function rediscoverRetirement({ store, state, clock }: Dependencies, stack: string, index: ObservedIndex): void {
+  const project = getProjectName(stack);
+  const mark = index.volumes.get(toRetiredVolumeName(project))?.retired;
+  if (!mark || state.stack.retiredMarks.get(stack)?.id === mark.id) return;
+  const { id, ...fields } = mark;
+  // The mark was made after the copy had stopped for good, so someone has started it deliberately since.
+  const isRunning = listProjectContainers(index, project).some(({ state }) => RUNNING.has(state));
+  if (!isRunning && !store.holds(stack).some(isRetiring))
+    store.putHold(stack, {
+      ...fields,
+      kind: 'held',
+      because: 'moved',
+      sinceMs: clock.nowMs(),
+      untilMs: 0,
+      service: '',
+    });
+  state.stack.retiredMarks.put(stack, { id, reason: mark.reason });
+}

@@ -1,0 +1,41 @@
+// Gives a service its anonymous volumes back after its container was removed. Compose passes them on only from a previous
+// container, so a placeholder that never starts stands in for it. After a crash, the next diff replaces the placeholder.
+import { isVolume } from '../../../core/storage/record.ts';
+import { listReattachable } from '../../../core/storage/stack-uses.ts';
+import type { UpInput } from '../../../ports/container-engine.ts';
+import type { ConvergeRun } from './converge-run.ts';
+
+/** Returns the services that got a placeholder, and must now be recreated. */
+export async function reattachVolumes(
+  run: ConvergeRun,
+  services: ReadonlySet<string>,
+  up: UpInput,
+): Promise<readonly string[]> {
+  const { deps, desired, evaluated } = run;
+  const recorded = deps.state.stack.storage.get(desired.stack)?.uses ?? [];
+  const detached = listReattachable(desired, evaluated.index, recorded).filter(({ service }) => services.has(service));
+  if (detached.length === 0) return [];
+  const model = JSON.parse(up.model.text) as { services: Record<string, { image?: string; platform?: string }> };
+  const mounts = detached.flatMap(({ service, target, location }) =>
+    isVolume(location) ? [{ service, target, name: location.name }] : [],
+  );
+  const names = [...new Set(mounts.map(({ service }) => service))];
+  const toPlaceholder = (name: string) => ({
+    image: model.services[name]?.image ?? run.getService(name).image,
+    platform: model.services[name]?.platform,
+    // The engine refuses to create a container without a command.
+    entrypoint: ['true'],
+    network_mode: 'none',
+    volumes: mounts
+      .filter(({ service }) => service === name)
+      .map(({ name, target }) => ({ type: 'volume', source: `v${name}`, target: target.replaceAll('$', '$$$$') })),
+  });
+  const text = JSON.stringify({
+    name: desired.project,
+    services: Object.fromEntries(names.map((name) => [name, toPlaceholder(name)])),
+    volumes: Object.fromEntries(mounts.map(({ name }) => [`v${name}`, { name, external: true }])),
+  });
+  for (const { service, target } of mounts) run.note(`giving ${service} its anonymous volume at ${target} back`);
+  await deps.engine.up({ ...up, model: { text }, services: names, noStart: true });
+  return names;
+}

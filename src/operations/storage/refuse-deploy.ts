@@ -1,0 +1,97 @@
+// Decides whether the findings of the storage check stop a deploy. A commit states an intent, so by default the data that
+// it leaves on disk is only named.
+import { join, relative } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { formatLocation, getHostPath } from '../../core/storage/location.ts';
+import { isSameData, type LeftBehind } from '../../core/storage/record.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import type { DataFinding } from './check-storage.ts';
+import { formatFiles, holdsData } from './inspect-location.ts';
+import { type DeployReview, getReplacementState, isInOverlay, reviewDeploy, toLeftBehind } from './review-deploy.ts';
+import { isTakenOver, refuseTakeover } from './takeover.ts';
+
+export interface DeployVerdict extends DeployReview {
+  /** The findings whose locations hold data. */
+  readonly leftBehind: readonly LeftBehind[];
+  readonly fault: Fault | null;
+}
+
+export async function checkDeploy(deps: Dependencies, evaluated: EvaluatedStack): Promise<DeployVerdict> {
+  const review = await reviewDeploy(deps, evaluated);
+  const leftBehind = review.findings
+    .filter(({ contents }) => holdsData(contents))
+    .map((finding) => toLeftBehind(deps, evaluated, finding, getReplacementState(evaluated, finding)));
+  const isAllowed = review.findings.length === 0 || evaluated.allowedLoss === 'any';
+  return { ...review, leftBehind, fault: isAllowed ? null : await findRefusal(deps, evaluated, review, leftBehind) };
+}
+
+async function findRefusal(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  { findings }: DeployReview,
+  leftBehind: readonly LeftBehind[],
+): Promise<Fault | null> {
+  const { name, stack, diff } = evaluated;
+  const deleted = leftBehind.filter(({ kind }) => kind === 'deleted');
+  if (deleted.length > 0 && stack.onDataLeft !== 'allow')
+    return createDeletionFault(name, deleted, `windlass apply ${name} --without-data`);
+  // An earlier attempt was allowed to leave these.
+  const named = deps.state.stack.storage.get(name)?.leftBehind ?? [];
+  const isNew = (data: Parameters<typeof isSameData>[0]): boolean => !named.some((entry) => isSameData(entry, data));
+  const onDisk = findings.filter(({ kind, use }) => kind !== 'deleted' && isNew(use));
+  const takenOver = onDisk.filter((finding) => isTakenOver(deps, evaluated, finding));
+  const fault = (await refuseTakeover(deps, evaluated, takenOver)) ?? refuseMovedFolder(deps, evaluated, onDisk);
+  if (fault) return fault;
+  // A heal, a revert and a rollback return to storage that git declared before.
+  if (stack.onDataLeft !== 'refuse' || diff.situation === 'drift' || evaluated.allowedLoss) return null;
+  const messages = leftBehind.filter((entry) => entry.kind !== 'deleted' && isNew(entry)).map(({ message }) => message);
+  if (messages.length === 0) return null;
+  return new Fault('DATA_LEFT_BEHIND', `stack ${name} has \`onDataLeft: refuse\`, and ${messages.join('; ')}`, {
+    data: {
+      stack: name,
+      cure: `mount the data again in git, or stop the stack and move it; to deploy without it, set \`onDataLeft: warn\` in stack.yaml or run \`windlass apply ${name} --without-data\``,
+    },
+  });
+}
+
+/** `command` does the same on purpose. */
+export function createDeletionFault(
+  stack: string,
+  deleted: readonly Pick<LeftBehind, 'service' | 'target' | 'location'>[],
+  command: string,
+): Fault {
+  const volumes = deleted.map(
+    ({ service, target, location }) => `${formatLocation(location)} (${target} of ${service})`,
+  );
+  return new Fault('DATA_DELETED', `Swarm would delete data of stack ${stack} with its tasks: ${volumes.join(', ')}`, {
+    data: {
+      stack,
+      cure: `copy what you need out of the task, then run \`${command}\`; from then on, mount a named volume there, or set \`onDataLeft: allow\` if the data is disposable`,
+    },
+  });
+}
+
+/** When a stack's folder moves in git, its data in the overlay stays at the old path. */
+function refuseMovedFolder(
+  { settings }: Dependencies,
+  evaluated: EvaluatedStack,
+  findings: readonly DataFinding[],
+): Fault | null {
+  const { name, applied, resolved } = evaluated;
+  const overlay = applied?.desired.overlay;
+  if (!overlay || applied.desired.projectDir === resolved.desired.projectDir) return null;
+  const finding = findings.find(({ use, contents }) => isInOverlay(evaluated, use) && holdsData(contents));
+  const from = finding && getHostPath(finding.use.location);
+  if (!finding || !from) return null;
+  const inOverlay = (projectDir: string): string =>
+    join(overlay.directory, pathWithin(getTreeDir(settings.stateDir, name), projectDir) ?? '');
+  const to = join(inOverlay(resolved.desired.projectDir), relative(inOverlay(applied.desired.projectDir), from));
+  const left = finding.contents.files;
+  return new Fault(
+    'DATA_LEFT_BEHIND',
+    `the folder of ${name} moved, and ${formatFiles(left) || 'its data'} would stay behind in ${from}; the new location is ${to}`,
+    { data: { stack: name, from, to, left } },
+  );
+}

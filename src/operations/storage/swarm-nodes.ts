@@ -1,0 +1,51 @@
+// Reaches the Swarm nodes that hold a stack's data. A node that is down or not configured cannot be looked into.
+import { indexObserved, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import type { Location } from '../../core/storage/location.ts';
+import { listStackTasks } from '../../core/storage/stack-uses.ts';
+import { getHostname } from '../../core/swarm/constraints.ts';
+import type { ObservedSwarm, SwarmNode } from '../../core/swarm/objects.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+const NODE_TIMEOUT_MS = 10_000;
+
+async function findDependencies(
+  deps: Dependencies,
+  swarm: ObservedSwarm,
+  { ID, Status }: SwarmNode,
+): Promise<Dependencies | null> {
+  if (ID === swarm.localNodeId) return deps;
+  if (Status.State !== 'ready') return null;
+  const probes = [...(deps.nodePorts ?? [])].map(async ([node, ports]): Promise<Dependencies> => {
+    if ((await ports.swarm.readNodeId(AbortSignal.timeout(NODE_TIMEOUT_MS))) === ID) return { ...deps, ...ports, node };
+    throw new Error(`node ${node} is another engine`);
+  });
+  return Promise.any(probes).catch(() => null);
+}
+
+/** `deps` and `index` are those of the stack's node. */
+export const createLocator =
+  (deps: Dependencies, { observed: { swarm } }: ObservedIndex) =>
+  async ({ swarmNode }: Location): Promise<Dependencies | null> => {
+    if (swarmNode === undefined) return deps;
+    // A host that joined the cluster again is listed twice.
+    const node = swarm?.nodes.find((node) => getHostname(node) === swarmNode && node.Status.State === 'ready');
+    return swarm && node ? findDependencies(deps, swarm, node) : null;
+  };
+
+/** Observes the other nodes that run tasks of the stack, as far as they answer. */
+export async function observeWorkers(
+  deps: Dependencies,
+  { observed: { swarm } }: ObservedIndex,
+  project: string,
+): Promise<readonly ObservedIndex[]> {
+  if (!swarm) return [];
+  const tasks = listStackTasks(swarm, project);
+  const workers = swarm.nodes.filter(({ ID }) => ID !== swarm.localNodeId && tasks.some(({ NodeID }) => NodeID === ID));
+  const observations = await Promise.all(
+    workers.map(async (node) => {
+      const engine = (await findDependencies(deps, swarm, node))?.engine;
+      return engine?.observe({ inspect: 'known', signal: AbortSignal.timeout(NODE_TIMEOUT_MS) }).catch(() => undefined);
+    }),
+  );
+  return observations.flatMap((observed) => (observed ? [indexObserved(observed)] : []));
+}

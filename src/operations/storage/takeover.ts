@@ -1,0 +1,138 @@
+// Judges the mounts of containers that Windlass did not create, or has no record of. Nobody asked for other storage, so a
+// takeover is refused if it would lose any.
+import { join, relative } from 'node:path';
+import { Fault } from '../../core/fault.ts';
+import { isWithin } from '../../core/paths.ts';
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import type { Finding } from '../../core/storage/compare-storage.ts';
+import { formatLocation, getHostPath } from '../../core/storage/location.ts';
+import { listFileTargets } from '../../core/storage/uses.ts';
+import { addGenerationCopies } from '../../state/data-generations.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { findCheckoutRoot, trackedBelow } from '../overlay/paths.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { getTreeDir, pathWithin } from '../stack-paths.ts';
+import type { DataFinding } from './check-storage.ts';
+import { formatFiles, holdsData, type InspectOptions } from './inspect-location.ts';
+
+const MOVE_ON_NODE =
+  'set the `overlay` of the node in windlass.yaml to the old checkout; or on the node, run `docker compose stop` in the old folder and move the data to the new path; or mount it by its absolute path';
+
+const findContainer = ({ index, resolved }: EvaluatedStack, { use }: Finding): ObservedContainer | undefined =>
+  index.containers.get(resolved.desired.project)?.find(({ id }) => id === use.container);
+
+/** The repository path that the service will mount instead, from its project folder or the overlay. */
+function findProjectPath({ settings }: Dependencies, evaluated: EvaluatedStack, finding: Finding): string | null {
+  const to = finding.replacement && getHostPath(finding.replacement.location);
+  if (to === null) return null;
+  const { overlay } = evaluated.resolved.desired;
+  return (
+    pathWithin(getTreeDir(settings.stateDir, evaluated.name), to) ??
+    overlay?.paths.find((path) => join(overlay.directory, path) === to) ??
+    null
+  );
+}
+
+export function isTakenOver(deps: Dependencies, evaluated: EvaluatedStack, finding: Finding): boolean {
+  const { name, applied, attempt, index, resolved } = evaluated;
+  const container = findContainer(evaluated, finding);
+  const isRunningTask = index.observed.swarm?.tasks.some(
+    ({ Status }) => Status.ContainerStatus?.ContainerID === finding.use.container,
+  );
+  if (applied === null && !attempt?.touched) return resolved.desired.swarm ? isRunningTask === true : !!container;
+  // An adopted container that was never recreated may still mount the old checkout.
+  const tree = getTreeDir(deps.settings.stateDir, name);
+  const from = getHostPath(finding.use.location);
+  return (
+    container !== undefined &&
+    from !== null &&
+    !isWithin(container.workingDir, tree) &&
+    !isWithin(from, tree) &&
+    findProjectPath(deps, evaluated, finding) !== null
+  );
+}
+
+/** Whether a read-only mount matters. Windlass supplies secrets, configs and decrypted files from other places. */
+export function needsMount(deps: Dependencies, evaluated: EvaluatedStack, finding: Finding, model: string): boolean {
+  const { use, replacement } = finding;
+  const { swarm, decrypted = [] } = evaluated.resolved.desired;
+  if (use.location.kind === 'volume') return true;
+  if (swarm || isWithin(use.location.path, getTreeDir(deps.settings.stateDir, evaluated.name))) return false;
+  const to = replacement && getHostPath(replacement.location);
+  if (to !== null && decrypted.some(({ path }) => isWithin(path, to))) return false;
+  return !listFileTargets(model, use.service).includes(use.target);
+}
+
+/** The files in an old checkout that come from git are no data. */
+export function findCheckoutFiles(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  finding: Finding,
+): InspectOptions['tracked'] {
+  const { name, stack, resolved } = evaluated;
+  const from = getHostPath(finding.use.location);
+  if (from === null) return undefined;
+  const tree = getTreeDir(deps.settings.stateDir, name);
+  const workingDir = findContainer(evaluated, finding)?.workingDir;
+  const path =
+    pathWithin(tree, from) ??
+    findProjectPath(deps, evaluated, finding) ??
+    (workingDir ? join(relative(tree, resolved.desired.projectDir), relative(workingDir, from)) : null);
+  if (path === null) return undefined;
+  return {
+    path: path === '.' ? '' : path,
+    files: addGenerationCopies(stack.files, deps.state.stack.generations.get(name)),
+  };
+}
+
+/** Returns DATA_NOT_ADOPTED, or null if none of the findings loses anything. */
+export async function refuseTakeover(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  findings: readonly DataFinding[],
+): Promise<Fault | null> {
+  const { name } = evaluated;
+  const losses: string[] = [];
+  const cures = new Set<string>();
+  let overlay: string | null = null;
+  for (const finding of findings) {
+    const { use, replacement } = finding;
+    const contents = await describeContents(deps, evaluated, finding);
+    if (contents === null) continue;
+    const fate = replacement
+      ? `would be replaced by ${formatLocation(replacement.location)}`
+      : `would no longer be mounted at ${use.target} of ${use.service}`;
+    losses.push(`${formatLocation(use.location)}${contents} ${fate}`);
+    const [from, path] = [getHostPath(use.location), findProjectPath(deps, evaluated, finding)];
+    if (from === null || path === null) {
+      cures.add(`in git, mount ${formatLocation(use.location)} at ${use.target} of ${use.service}`);
+      cures.add(`to start without it, run \`windlass apply ${name} --without-data\``);
+    } else if (await deps.hostFiles.getSides?.()) cures.add(MOVE_ON_NODE);
+    else overlay ??= findCheckoutRoot(from, path);
+  }
+  if (losses.length === 0) return null;
+  const cure = [...(overlay ? [`run again with --overlay ${overlay}`] : []), ...cures].join('; ');
+  return new Fault('DATA_NOT_ADOPTED', `${name} would start without its data: ${losses.join('; ')}`, {
+    data: { stack: name, ...(overlay ? { overlay } : {}), ...(cure ? { cure } : {}) },
+  });
+}
+
+/** Returns null if the location holds nothing that would be lost. */
+async function describeContents(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  finding: DataFinding,
+): Promise<string | null> {
+  const { files, state, problem } = finding.contents;
+  if (files.length > 0) return ` (not in git: ${formatFiles(files)})`;
+  if (holdsData(finding.contents)) return problem === undefined ? '' : ` (${problem})`;
+  const from = getHostPath(finding.use.location);
+  const to = finding.replacement && getHostPath(finding.replacement.location);
+  if (state !== 'missing' || from === null || to === null) return null;
+  if (isWithin(from, getTreeDir(deps.settings.stateDir, evaluated.name))) return null;
+  // An invisible path was not necessarily moved: this process may run in a container.
+  const path = findProjectPath(deps, evaluated, finding);
+  if (path !== null && trackedBelow(evaluated.stack.files, path).length > 0) return null;
+  const host = (await deps.hostFiles.getSides?.())?.node ?? deps.hostFiles;
+  return (await host.inspect(to)) === null ? ' (not visible to Windlass)' : null;
+}

@@ -1,0 +1,28 @@
+// Guards the commands that end Swarm tasks without a deploy. Swarm deletes a task's anonymous volumes with it.
+import type { Applied } from '../../core/state/applied.ts';
+import { listObservedUses } from '../../core/storage/stack-uses.ts';
+import type { OperationContext } from '../context.ts';
+import { checkStorage } from './check-storage.ts';
+import { createDeletionFault } from './refuse-deploy.ts';
+import { createLocator, observeWorkers } from './swarm-nodes.ts';
+
+/** Throws DATA_DELETED if the tasks have such data. `command` goes ahead on purpose. */
+export async function assertTasksHoldNoData(
+  parent: OperationContext,
+  applied: Applied | null,
+  command: string,
+  services?: readonly string[],
+): Promise<void> {
+  if (applied?.runtime !== 'swarm' || parent.deps.state.stack.storage.get(applied.stack)?.allowsDeletion) return;
+  const { deps, observer } = parent.forStack(applied);
+  const index = await observer.observeFor(applied);
+  const uses = listObservedUses(applied.desired, index, await observeWorkers(deps, index, applied.project));
+  const findings = await checkStorage({
+    stack: applied.stack,
+    before: uses.filter(({ service, isEphemeral }) => isEphemeral && (services?.includes(service) ?? true)),
+    after: [],
+    locate: createLocator(deps, index),
+  });
+  const deleted = findings.map(({ use }) => use);
+  if (deleted.length > 0) throw createDeletionFault(applied.stack, deleted, command);
+}

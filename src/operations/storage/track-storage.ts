@@ -1,0 +1,209 @@
+// Keeps the record of a stack's storage. A deploy stores what it will leave behind before it changes a container. Whenever
+// the stack has converged, its mounts are compared with the record, whoever replaced the containers.
+import { listProjectContainers } from '../../core/diff/containers.ts';
+import { Fault } from '../../core/fault.ts';
+import { hasPartialDeploy } from '../../core/state/applied.ts';
+import { compareStorage } from '../../core/storage/compare-storage.ts';
+import { getHostPath, isAnonymous, isSameLocation } from '../../core/storage/location.ts';
+import {
+  formatAcknowledge,
+  isSameData,
+  isVolume,
+  type LeftBehind,
+  type RecordedUse,
+  type StorageRecord,
+  type StorageUpdate,
+} from '../../core/storage/record.ts';
+import { isSameMount, listObservedUses, listOtherUses, mergeUses } from '../../core/storage/stack-uses.ts';
+import type { Use } from '../../core/storage/uses.ts';
+import { classifyVolume, listVolumeMounts } from '../../core/swarm/volume-placement.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { Dependencies } from '../dependencies.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { checkStorage, type DataFinding } from './check-storage.ts';
+import { holdsData, inspectLocation } from './inspect-location.ts';
+import { checkDeploy } from './refuse-deploy.ts';
+import { isRestoring, toLeftBehind } from './review-deploy.ts';
+import { createLocator } from './swarm-nodes.ts';
+
+const NO_RECORD: StorageRecord = { atMs: 0, uses: [], leftBehind: [] };
+
+function announce(deps: Dependencies, stack: string, entries: readonly LeftBehind[]): void {
+  for (const { message, revision } of entries)
+    publishEvent(deps, { stack, level: 'warning', reason: 'VolumeLeft', message, revision });
+}
+
+const listNew = (entries: readonly LeftBehind[], record: StorageRecord | null): readonly LeftBehind[] =>
+  entries.filter((entry) => !record?.leftBehind.some((known) => isSameData(known, entry)));
+
+/**
+ * Call this before the first container changes. It checks again and throws the refusal, because the images are pulled
+ * now, and a location that was empty at planning time may have been written to.
+ */
+export async function beginStorageChange(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+  note: (line: string) => void,
+): Promise<void> {
+  const { name, diff, attempt, images, index, resolved } = evaluated;
+  const { storage } = deps.state.stack;
+  const { atMs } = index.observed;
+  if (isRestoring(deps, evaluated)) {
+    const record = storage.get(name);
+    if (record) storage.put(name, { ...record, atMs, uses: [] });
+    return;
+  }
+  const { uses, findings, leftBehind, fault } = await checkDeploy(deps, evaluated);
+  if (fault) throw fault;
+  for (const { message } of leftBehind) note(message);
+  const record = storage.get(name);
+  if (!record && uses.length === 0) return;
+  // What a heal cannot bring back was not asked for. It is named once the new containers show what they got instead.
+  const isHeal = diff.situation === 'drift' && !hasPartialDeploy(attempt, resolved.desired.digest, images.updates);
+  const isPlanned = ({ kind }: Pick<LeftBehind, 'kind'>): boolean => !isHeal || kind === 'deleted';
+  const named = leftBehind.filter(isPlanned);
+  const remaining = uses.flatMap((use): RecordedUse[] => {
+    if (!findings.some((finding) => isPlanned(finding) && isSameData(finding.use, use))) return [use];
+    return use.isEphemeral || named.some((entry) => isSameData(entry, use)) ? [] : [{ ...use, isLeaving: true }];
+  });
+  const added = listNew(named, record);
+  const kept = [...(record?.leftBehind ?? []), ...added.filter(({ kind }) => kind !== 'deleted')];
+  storage.put(name, { ...record, atMs, uses: remaining, leftBehind: kept });
+  announce(deps, name, added);
+}
+
+/** Returns the record that a converged stack should have, or undefined if it has it. It only reads. */
+export async function reviewRunningStack(
+  deps: Dependencies,
+  evaluated: EvaluatedStack,
+): Promise<StorageUpdate | undefined> {
+  const { name, stack, index, resolved } = evaluated;
+  const { desired } = resolved;
+  if (!showsAllMounts(evaluated)) return undefined;
+  const before = deps.state.stack.storage.get(name);
+  const record = before ?? NO_RECORD;
+  if (index.observed.atMs < record.atMs) return undefined;
+  const { observed, absent } = mergeUses(listObservedUses(desired, index), record.uses);
+  // A service without containers, such as a pruned one-shot, has not given its storage up.
+  const idle = absent.filter(({ service }) => !desired.swarm && isIdle(evaluated, service));
+  const uses = [...observed.flatMap((use) => recallNode(use, record.uses)), ...idle];
+  const setting = stack.onDataLeft === 'allow' ? { allowsDeletion: true as const } : {};
+  const toRecord = (leftBehind: readonly LeftBehind[]): StorageRecord => ({ atMs: 0, uses, leftBehind, ...setting });
+  const isUnchanged = (after: StorageRecord): boolean =>
+    JSON.stringify([after.uses, after.leftBehind, after.allowsDeletion]) ===
+    JSON.stringify([record.uses, record.leftBehind, record.allowsDeletion]);
+  if (isUnchanged(toRecord([])) || isRestoring(deps, evaluated)) return undefined;
+  const dropped = absent.filter((use) => !idle.includes(use));
+  const others = dropped.length + record.leftBehind.length > 0 ? listOtherUses(desired, index) : [];
+  const findings = await checkStorage({
+    stack: name,
+    before: [...uses, ...dropped],
+    after: uses,
+    others,
+    locate: createLocator(deps, index),
+    isRelevant: ({ kind, use }) => use.isWritable && (kind !== 'deleted' || stack.onDataLeft !== 'allow'),
+    guessesInPreview: true,
+  });
+  const found = findings.map((finding) => ({
+    ...toLeftBehind(deps, evaluated, finding),
+    isUnplanned: isUnplanned(evaluated, finding, uses, record),
+  }));
+  const open: LeftBehind[] = [];
+  for (const entry of record.leftBehind)
+    if (!isMountedAgain(entry, uses, others) && !(await isGone(deps, evaluated, entry))) open.push(entry);
+  const after = toRecord([...open, ...listNew(found, toRecord(open))]);
+  return isUnchanged(after) ? undefined : { before, after: { ...after, atMs: index.observed.atMs } };
+}
+
+/** While containers or tasks come and go, a mount that is missing from one observation means nothing. */
+function showsAllMounts({ diff, health, applied, attempt, index, resolved: { desired } }: EvaluatedStack): boolean {
+  if (diff.changes.length > 0 || (attempt ? attempt.digest !== desired.digest : applied === null)) return false;
+  if (desired.swarm) return health.state === 'healthy';
+  return (
+    listProjectContainers(index, desired.project).every(({ detail }) => detail !== null) ||
+    !desired.services.some(({ fields }) => Object.keys(fields).some((path) => path.endsWith('.volume.subpath')))
+  );
+}
+
+const isIdle = ({ index, resolved: { desired } }: EvaluatedStack, service: string): boolean =>
+  desired.services.some(({ name }) => name === service) &&
+  !listProjectContainers(index, desired.project).some((container) => container.service === service);
+
+/** A Swarm service without tasks does not show which node has its data. */
+function recallNode(use: Use, recorded: readonly Use[]): readonly Use[] {
+  const known = use.container === undefined ? recorded.filter((other) => isSameMount(use, other)) : [];
+  return known.length > 0 ? known : [use];
+}
+
+/** Whether the service has certainly started on other storage, although no deploy planned that. */
+function isUnplanned(
+  { stack, resolved: { desired } }: EvaluatedStack,
+  { use, contents }: DataFinding,
+  uses: readonly Use[],
+  record: StorageRecord,
+): boolean {
+  if (stack.onDataLeft === 'allow' || (use as RecordedUse).isLeaving) return false;
+  const hasNewStorage = uses.some(
+    (other) =>
+      other.service === use.service &&
+      other.target === use.target &&
+      !record.uses.some((old) => isSameMount(old, other)),
+  );
+  if (!hasNewStorage || !desired.swarm || contents.state === 'filled') return hasNewStorage;
+  // A folder, an external volume or a plugin's volume may have the same data on every node.
+  const { location } = use;
+  if (!isVolume(location) || isAnonymous(location) || getHostPath(location) !== null) return false;
+  return (
+    desired.volumes.some(({ name, external }) => name === location.name && !external) &&
+    desired.swarm.services
+      .flatMap(({ spec }) => listVolumeMounts(spec.TaskTemplate))
+      .some((mount) => mount.Source === location.name && classifyVolume(mount) === 'local')
+  );
+}
+
+function isMountedAgain(entry: LeftBehind, uses: readonly Use[], others: readonly Use[]): boolean {
+  const [finding] = compareStorage([{ ...entry, isWritable: true }], uses, [], others);
+  if (entry.kind === 'replaced') return !finding;
+  // A mount of a parent folder, or a reader, does not put the data back into use.
+  return !finding || uses.some(({ location, isWritable }) => isWritable && isSameLocation(location, entry.location));
+}
+
+async function isGone(deps: Dependencies, { name, index, attempt }: EvaluatedStack, entry: LeftBehind) {
+  const { location, except } = entry;
+  // A deploy evaluates the stack many times while it settles.
+  if (attempt) return false;
+  if (isVolume(location) && getHostPath(location) === null && location.swarmNode === undefined)
+    return !index.observed.engineFault && !index.volumes.has(location.name);
+  const host = await createLocator(deps, index)(location);
+  return !holdsData(await inspectLocation(host, location, { stack: name, except, guessesInPreview: true }));
+}
+
+/** Stores an evaluation's update, unless the record has changed since. Returns the data that it newly names. */
+export function storeStorageUpdate(deps: Dependencies, { name, storageUpdate }: EvaluatedStack): readonly LeftBehind[] {
+  const { storage } = deps.state.stack;
+  if (!storageUpdate || JSON.stringify(storage.get(name)) !== JSON.stringify(storageUpdate.before)) return [];
+  storage.put(name, storageUpdate.after);
+  const added = listNew(storageUpdate.after.leftBehind, storageUpdate.before);
+  announce(deps, name, added);
+  return added;
+}
+
+/** Throws DATA_LEFT_BEHIND if the containers of a deploy lack data that its plan kept. */
+export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack): void {
+  const { name } = evaluated;
+  const lost = storeStorageUpdate(deps, evaluated).filter(({ isUnplanned }) => isUnplanned);
+  if (lost.length === 0) return;
+  const cure = `bring the data back, or run \`${formatAcknowledge(name)}\``;
+  throw new Fault(
+    'DATA_LEFT_BEHIND',
+    `stack ${name} runs on other storage than before: ${lost.map(({ message }) => message).join('; ')}`,
+    { data: { stack: name, cure } },
+  );
+}
+
+/** Stops showing the stack's data that was left behind, and returns it. The data itself stays. */
+export function acknowledgeLeftBehind({ state }: Dependencies, stack: string): readonly LeftBehind[] {
+  const record = state.stack.storage.get(stack);
+  if (record) state.stack.storage.put(stack, { ...record, leftBehind: [] });
+  return record?.leftBehind ?? [];
+}
