@@ -45,7 +45,10 @@ export async function changeRunState(
 ): Promise<RunStateResult> {
   await requireStack(ctx, stack);
   if (action !== 'start' && !withoutData) {
-    const command = action === 'stop' ? `windlass stack stop ${stack} --without-data` : `windlass stack restart ${stack} --without-data`;
+    const command =
+      action === 'stop'
+        ? `windlass stack stop ${stack} --without-data`
+        : `windlass stack restart ${stack} --without-data`;
     await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command);
   }
   const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, signal);

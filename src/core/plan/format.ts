@@ -38,7 +38,8 @@ export function formatField(field: FieldChange): string {
 function dropCommonStart(before: string, after: string): readonly [string, string] {
   let common = 0;
   while (common < before.length && before[common] === after[common]) common++;
-  if (Math.max(before.length, after.length) <= MAX_VALUE_LENGTH || common < MAX_VALUE_LENGTH / 2) return [before, after];
+  if (Math.max(before.length, after.length) <= MAX_VALUE_LENGTH || common < MAX_VALUE_LENGTH / 2)
+    return [before, after];
   const start = Math.max(before.lastIndexOf('/', common - 1), common - MAX_VALUE_LENGTH / 3);
   return [`…${before.slice(start)}`, `…${after.slice(start)}`];
 }
