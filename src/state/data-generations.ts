@@ -127,7 +127,8 @@ export function addGenerationCopies<File extends { readonly path: string; readon
   files: readonly File[],
   generation: Generation | null,
 ): readonly File[] {
-  const folders = Object.entries(generation?.folders ?? {});
+  // A first boot mounts the staged folders of another stack's tree, which have their files from the archive.
+  const folders = Object.entries(generation?.folders ?? {}).filter(([, to]) => !to.startsWith('/'));
   return files.flatMap((file) => [
     file,
     ...folders.flatMap(([path, to]) =>

@@ -41,7 +41,7 @@ export interface Variant {
    * Replaces the published ports, by service. A single number changes only the host port of the service's one mapping.
    */
   readonly ports?: Readonly<Record<string, readonly string[]>>;
-  /** Drops published ports and container names, so that the project can run next to the original. */
+  /** Drops published ports, container names and fixed addresses, so that the project can run next to the original. */
   readonly isolated?: boolean;
   /**
    * Sandboxes the project with private internal networks, private volumes and no host folders. It keeps the networks of
@@ -57,8 +57,8 @@ export interface Variant {
 }
 
 /**
- * Removes the ports and container names that the variant replaces or drops. Returns null if the variant affects
- * neither.
+ * Removes the ports, container names and addresses that the variant replaces or drops. Returns null if the variant
+ * affects none of them.
  */
 export function withoutPorts(text: string, { ports = {}, isolated = false }: Variant): string | null {
   const services = new Set(Object.keys(ports));
@@ -74,7 +74,26 @@ export function withoutPorts(text: string, { ports = {}, isolated = false }: Var
       },
     })),
   );
-  return stringifyRawJson(project);
+  return stringifyRawJson(isolated ? withoutAddresses(project) : project);
+}
+
+/** The engine gives a subnet to one network only, and an address to one container. */
+function withoutAddresses(project: RawValue): RawValue {
+  const dropFromEach = (map: RawValue, keys: readonly string[]): RawValue =>
+    mapEntries(map, (entry) =>
+      entry.value.kind === 'object'
+        ? { ...entry, value: { kind: 'object', entries: entry.value.entries.filter(({ key }) => !keys.includes(key)) } }
+        : entry,
+    );
+  const withoutSubnets = mapField(project, 'networks', (networks) => dropFromEach(networks, ['ipam']));
+  return mapField(withoutSubnets, 'services', (services) =>
+    mapEntries(dropFromEach(services, ['mac_address']), (service) => ({
+      ...service,
+      value: mapField(service.value, 'networks', (networks) =>
+        dropFromEach(networks, ['ipv4_address', 'ipv6_address', 'mac_address']),
+      ),
+    })),
+  );
 }
 
 /**

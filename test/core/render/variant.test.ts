@@ -68,6 +68,21 @@ describe('ports of a variant', () => {
     expect(buildPortsOverride(TEXT, { isolated: true })).toBeNull();
   });
 
+  it('are dropped with the subnets and fixed addresses, which the original holds, if the variant is isolated', () => {
+    const text = JSON.stringify({
+      services: {
+        db: { mac_address: '02:00:00:00:00:01', networks: { inner: { aliases: ['sql'], ipv4_address: '10.9.0.2' } } },
+        web: { networks: { inner: null } },
+      },
+      networks: { inner: { internal: true, ipam: { config: [{ subnet: '10.9.0.0/24' }] } } },
+    });
+    expect(JSON.parse(withoutPorts(text, { isolated: true })!)).toEqual({
+      services: { db: { networks: { inner: { aliases: ['sql'] } } }, web: { networks: { inner: null } } },
+      networks: { inner: { internal: true } },
+    });
+    expect(JSON.parse(withoutPorts(text, { ports: { web: ['80'] } })!)).toEqual(JSON.parse(text));
+  });
+
   it('are unchanged if the variant lists none', () => {
     expect(withoutPorts(TEXT, {})).toBeNull();
     expect(buildPortsOverride(TEXT, {})).toBeNull();
