@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { Violation, waitFor } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { listDataKeys } from '../model/project.ts';
+import { findCondition } from '../system/windlass.ts';
 import { REMOTE_NODES } from '../system/world.ts';
-import { expectHead, push, type Scene, type Step } from './step.ts';
+import { expectHead, push, type Scene, type Step, saveValues } from './step.ts';
 
 /** Signs and approves a request, and waits until it has run or has to stay pending. */
 async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<'done' | 'pending'> {
@@ -22,7 +23,7 @@ async function runRequest({ world, judge, note }: Scene, ...args: readonly strin
   if (snapshot.state === 'succeeded') return 'done';
   if (snapshot.state === 'failed') throw new Violation('G5', `the request failed: ${snapshot.detail}`);
   note(`stays pending, so withdraw it (${snapshot.detail})`);
-  await windlass.runIn(repository.path, 'withdraw', id, '--tag');
+  await windlass.runIn(repository.path, 'withdraw', id, '--tag', '--yes');
   return 'pending';
 }
 
@@ -132,6 +133,16 @@ export const DATA_STEPS: readonly Step[] = [
     isPossible: (model) => model.phase === 'ready',
     async run(scene, choices) {
       await loseState(scene, choices);
+      // The vault was in the state directory.
+      if ('vars' in scene.world.declared) {
+        await scene.judge.waitForStatus(
+          'G6',
+          'the lost secret is reported',
+          (status) => findCondition(status, 'Ready')?.status === 'False',
+        );
+        await saveValues(scene);
+        await scene.world.windlass.call('POST', `stacks/${scene.world.stack}/reconcile`);
+      }
       await expectHead(scene, { replaced: 'all', operation: 'adoption' });
       scene.model.hasEarlierVersion = false;
     },

@@ -12,7 +12,7 @@ import { renderCompose, SECOND_FILE } from '../model/render.ts';
 import { run } from '../system/run.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Invocation } from '../system/world.ts';
-import type { Scene } from './step.ts';
+import { type Scene, saveValues } from './step.ts';
 
 export interface Start {
   readonly name: string;
@@ -31,7 +31,7 @@ const HABITS: Record<string, Habit> = {
   'a plain up': { settings: {} },
   '-p': { suffix: '-live', settings: {} },
   'two -f': { flags: ['-f', 'compose.yaml', '-f', SECOND_FILE], settings: { files: ['compose.yaml', SECOND_FILE] } },
-  'shell variables': { variables: { TOKEN }, settings: { vars: { TOKEN } } },
+  'shell variables': { variables: { TOKEN }, settings: {} },
   '--env-file': {
     flags: ['--env-file', 'live.env'],
     files: { 'live.env': `TOKEN=${TOKEN}\n` },
@@ -84,6 +84,7 @@ async function takeOver(scene: Scene, project: Project, habit: Habit, choices: C
     if (JSON.stringify(now) !== JSON.stringify(before))
       throw new Violation('G2', 'the takeover was refused, but changed the containers');
     world.declared = { ...world.declared, ...habit.settings, ...(habit.suffix && { name: world.name }) };
+    if (habit.variables) await saveValues(scene);
     await world.commit(project, 'Declare how the shop was started');
   }
   await judge.waitForHead();

@@ -64,3 +64,12 @@ export function runCommand({ windlass }: World, ...args: readonly string[]): Pro
 export function requireSuccess({ code, out, err }: Output): void {
   if (code !== 0) throw new Violation('G5', `the command exited with ${code}:\n${out}${err}`);
 }
+
+/** Saves the variables that only the containers have, and declares what the command asks for in the next commit. */
+export async function saveValues({ world, note }: Scene): Promise<void> {
+  const output = await runCommand(world, 'stack', 'save-values', world.stack, '-o', 'json');
+  requireSuccess(output);
+  const { saved, vars } = JSON.parse(output.out);
+  note(`save the values to the ${saved[0]?.to}`);
+  if (Object.keys(vars).length > 0) world.declared = { ...world.declared, vars };
+}
