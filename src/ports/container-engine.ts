@@ -1,5 +1,6 @@
 // The container engine port. Signals carry the deadlines, failures are Faults, and existing objects are addressed by
 // ID.
+import type { Endpoint } from '../core/render/endpoint.ts';
 import type { Model, Resources } from '../core/state/desired.ts';
 import type { EngineEvent, Observed, ObservedContainer, ObservedImage } from '../core/state/observed.ts';
 import type { RunningSettings } from '../core/takeover/settings.ts';
@@ -140,10 +141,11 @@ export interface ContainerEngine {
   rename(id: string, name: string, signal: AbortSignal): Promise<void>;
   /** Stops and removes a container. Succeeds if it was already removed. */
   remove(id: string, signal: AbortSignal): Promise<void>;
-  update(id: string, resources: Resources, signal: AbortSignal): Promise<void>;
+  /** `swapBytes` is the declared limit of memory and swap together, if there is one. */
+  update(id: string, resources: Resources, signal: AbortSignal, swapBytes?: number): Promise<void>;
   /** `policy` has the form of `Resources.restart`. The container's limits and state are unchanged. */
   setRestartPolicy(id: string, policy: string, signal: AbortSignal): Promise<void>;
-  connect(id: string, network: string, aliases: readonly string[], signal: AbortSignal): Promise<void>;
+  connect(id: string, network: string, endpoint: Endpoint, signal: AbortSignal): Promise<void>;
   disconnect(id: string, network: string, signal: AbortSignal): Promise<void>;
   removeNetwork(id: string, signal: AbortSignal): Promise<void>;
   removeVolume(name: string, signal: AbortSignal): Promise<void>;

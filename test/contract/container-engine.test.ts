@@ -773,7 +773,7 @@ describe.each([
       await world.operator.connect(id, network());
       expect((await getContainer(target.project, 'a', 'all')).detail?.aliases[network()]).not.toContain('other');
       await world.runtime.disconnect(id, network(), signal());
-      await world.runtime.connect(id, network(), ['a', 'other'], signal());
+      await world.runtime.connect(id, network(), { aliases: ['a', 'other'] }, signal());
       const back = await getContainer(target.project, 'a', 'all');
       expect(back.networks.map((each) => each.name)).toEqual([network()]);
       expect(back.detail?.aliases[network()]).toEqual(expect.arrayContaining(['a', 'other']));

@@ -26,6 +26,7 @@ import {
   type ApiNetwork,
   composeLabel,
   toContainerDetail,
+  toEndpointConfig,
   toObservedNetwork,
 } from './api/objects.ts';
 import { readLogs } from './api/read-logs.ts';
@@ -234,7 +235,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     });
   }
 
-  async function update(id: string, resources: Resources, signal: AbortSignal): Promise<void> {
+  async function update(id: string, resources: Resources, signal: AbortSignal, swapBytes?: number): Promise<void> {
     const before = await client.json<ApiInspect>({ method: 'GET', path: containerPath(id, '/json'), signal });
     const current = toContainerDetail(before).resources;
     // The update API treats zero as "unchanged", so it cannot remove a limit.
@@ -256,9 +257,9 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
       body: {
         Memory: resources.memoryBytes,
         MemoryReservation: resources.memoryReservationBytes,
-        // The memory limit must not exceed the swap limit, which is twice the memory unless it is unlimited.
+        // The memory limit must not exceed the swap limit, which is twice the memory by default.
         ...(resources.memoryBytes > 0
-          ? { MemorySwap: before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes }
+          ? { MemorySwap: swapBytes ?? (before.HostConfig?.MemorySwap === -1 ? -1 : 2 * resources.memoryBytes) }
           : {}),
         NanoCpus: resources.nanoCpus,
         CpuShares: resources.cpuShares,
@@ -342,8 +343,8 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
         body: { RestartPolicy: toRestartPolicy(policy) },
         signal,
       }),
-    async connect(id, network, aliases, signal) {
-      const body = { Container: id, EndpointConfig: { Aliases: aliases } };
+    async connect(id, network, endpoint, signal) {
+      const body = { Container: id, EndpointConfig: toEndpointConfig(endpoint) };
       await mutateContainer(id, {
         method: 'POST',
         path: `/networks/${encodeURIComponent(network)}/connect`,

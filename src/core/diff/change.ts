@@ -38,6 +38,7 @@ export const CAUSES = {
   disconnected: 'it is disconnected from its network',
   connected: 'it is connected to an undeclared network',
   'alias-lost': 'its name no longer resolves on the network',
+  'address-lost': 'it does not have its fixed address on the network',
   'resources-changed': 'its resource limits were changed manually',
   'port-deaf': 'nothing listens on its published port',
   'namespace-lost': 'a container whose namespace it shares was started after it',

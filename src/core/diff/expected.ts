@@ -35,7 +35,12 @@ export function getExpectedResources(
 ): Resources {
   const recorded = findRecord(records, service, container)?.resources;
   const actual = container.detail?.resources;
-  if (!recorded || !actual) return service.resources;
-  const unchanged = Object.entries(actual).filter(([key, value]) => recorded[key as keyof Resources] === value);
-  return { ...service.resources, ...Object.fromEntries(unchanged) };
+  if (!actual) return service.resources;
+  const unchanged = Object.entries(actual).filter(([key, value]) => recorded?.[key as keyof Resources] === value);
+  const rounded = isSameCpuLimit(service.resources.nanoCpus, actual.nanoCpus) ? { nanoCpus: actual.nanoCpus } : {};
+  return { ...service.resources, ...rounded, ...Object.fromEntries(unchanged) };
 }
+
+/** Compose converts `cpus` in 32-bit floating point and truncates the result, whereas `docker update` is exact. */
+const isSameCpuLimit = (declared: number, actual: number): boolean =>
+  actual === declared || actual === Math.trunc(Math.fround(Math.fround(declared / 1e9) * 1e9));

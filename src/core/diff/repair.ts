@@ -1,8 +1,8 @@
 // Finds the repairs that keep a container: start, restart, signal, rename, reconnect and update.
 
 import { isSameDefinition } from '../render/desired-digest.ts';
-import type { DesiredService, Resources } from '../state/desired.ts';
-import type { ObservedContainer } from '../state/observed.ts';
+import type { Desired, DesiredService, Resources } from '../state/desired.ts';
+import type { ContainerDetail, ObservedContainer } from '../state/observed.ts';
 import { getContainerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
 import type { AddChange, ServiceContext } from './context.ts';
 import { getExpectedResources } from './expected.ts';
@@ -13,6 +13,24 @@ function diffResources(want: Resources, have: Resources): string[] {
   return (Object.keys(want) as (keyof Resources)[])
     .filter((key) => want[key] !== have[key])
     .map((key) => `${key} ${have[key]} → ${want[key]}`);
+}
+
+/** An IPv6 address has many spellings, and a masked one has none to compare. For those, any fixed one of the family counts. */
+function listLostAddresses(
+  { networks }: Desired,
+  { fields }: DesiredService,
+  { addresses }: ContainerDetail,
+  network: string,
+): readonly string[] {
+  const actual = addresses?.[network];
+  if (!actual) return [];
+  const key = networks.find(({ name }) => name === network)?.key;
+  return (['ipv4_address', 'ipv6_address'] as const).filter((field) => {
+    const declared = fields[`networks.${key}.${field}`];
+    if (!declared) return false;
+    if (field === 'ipv6_address') return !actual.some((address) => address.includes(':'));
+    return !actual.some((address) => (declared.startsWith('~') ? !address.includes(':') : address === declared));
+  });
 }
 
 export function repairContainer(
@@ -55,10 +73,11 @@ export function repairContainer(
       const aliases = detail.aliases[network.name];
       if (!aliases || !container.networks.some((net) => net.name === network.name)) continue;
       const lost = network.aliases.filter((alias) => !aliases.includes(alias));
-      if (lost.length > 0)
-        add('connect', 'alias-lost', {
+      const missing = lost.length > 0 ? lost : listLostAddresses(desired, service, detail, network.name);
+      if (missing.length > 0)
+        add('connect', lost.length > 0 ? 'alias-lost' : 'address-lost', {
           ...subject,
-          detail: `${lost.join(', ')} on ${network.name}`,
+          detail: `${missing.join(', ')} on ${network.name}`,
           argument: network.name,
           aliases: network.aliases,
         });

@@ -9,6 +9,7 @@ const SAFE_CAUSES: ReadonlySet<Cause> = new Set([
   'paused',
   'disconnected',
   'alias-lost',
+  'address-lost',
   'port-deaf',
   'namespace-lost',
   'container-missing',

@@ -19,19 +19,19 @@ import { findTokens } from './secrets/token.ts';
 
 const toNumber = (value: unknown): number => Number(value ?? 0) || 0;
 
+/** The engine's name for each condition that Compose accepts, in `restart` as well as in `deploy.restart_policy`. */
+const RESTART_POLICIES: Readonly<Record<string, string>> = {
+  'on-failure': 'on-failure',
+  'unless-stopped': 'unless-stopped',
+  any: 'always',
+  always: 'always',
+};
+
 function readRestartPolicy(service: ComposeJson): string {
   const policy = service.deploy?.restart_policy;
-  if (policy) {
-    const condition = {
-      'on-failure': 'on-failure',
-      'unless-stopped': 'unless-stopped',
-      any: 'always',
-      always: 'always',
-    }[policy.condition as string];
-    if (condition === 'on-failure' && policy.max_attempts) return `on-failure:${policy.max_attempts}`;
-    return condition ?? 'no';
-  }
-  return service.restart || 'no';
+  const [condition, attempts] = policy ? [policy.condition, policy.max_attempts] : (service.restart ?? '').split(':');
+  const name = RESTART_POLICIES[condition] ?? 'no';
+  return name === 'on-failure' && toNumber(attempts) > 0 ? `on-failure:${toNumber(attempts)}` : name;
 }
 
 function readResources(service: ComposeJson): Resources {
@@ -43,7 +43,7 @@ function readResources(service: ComposeJson): Resources {
     nanoCpus: Math.round((Number(limits.cpus ?? 0) || Number(service.cpus ?? 0) || 0) * 1e9),
     cpuShares: toNumber(service.cpu_shares),
     cpuset: service.cpuset ?? '',
-    pidsLimit: Math.max(0, toNumber(limits.pids) || toNumber(service.pids_limit)),
+    pidsLimit: Math.max(0, toNumber(limits.pids)) || Math.max(0, toNumber(service.pids_limit)),
     restart: readRestartPolicy(service),
   };
 }

@@ -13,6 +13,8 @@ export interface ContainerDetail {
   readonly resources: Resources;
   /** The container's aliases, by network name. */
   readonly aliases: Readonly<Record<string, readonly string[]>>;
+  /** The fixed IP addresses that it was connected with, by network name. */
+  readonly addresses?: Readonly<Record<string, readonly string[]>>;
   /**
    * The containers whose namespaces or volumes this one joined at creation. They stay listed after they are removed.
    */

@@ -431,7 +431,7 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         }
         engine.update(container, resources);
       }),
-    connect: (id, network, aliases, signal) =>
+    connect: (id, network, { aliases }, signal) =>
       mutateContainer('connect', id, signal, (container) =>
         engine.connect(container, engine.network(network), aliases),
       ),

@@ -1,5 +1,6 @@
 // Maps Docker Engine API objects to observed state. Fields that the engine omits get empty defaults.
 
+import type { Endpoint } from '../../../core/render/endpoint.ts';
 import type { Resources } from '../../../core/state/desired.ts';
 import { LABELS } from '../../../core/state/labels.ts';
 import type {
@@ -78,8 +79,13 @@ export interface ApiInspect {
     Mounts?: readonly { Target: string; VolumeOptions?: { Subpath?: string } | null }[] | null;
   };
   readonly NetworkSettings?: {
-    Networks?: Readonly<Record<string, { Aliases?: readonly string[] | null } | null>> | null;
+    Networks?: Readonly<Record<string, ApiEndpoint | null>> | null;
   };
+}
+
+interface ApiEndpoint {
+  readonly Aliases?: readonly string[] | null;
+  readonly IPAMConfig?: { readonly IPv4Address?: string; readonly IPv6Address?: string } | null;
 }
 
 export const composeLabel = {
@@ -183,8 +189,10 @@ export function toObservedImage(api: ApiImage): ObservedImage {
 
 export function toContainerDetail(api: ApiInspect): ContainerDetail {
   const aliases: Record<string, readonly string[]> = {};
+  const addresses: Record<string, readonly string[]> = {};
   for (const [name, network] of Object.entries(api.NetworkSettings?.Networks ?? {})) {
     aliases[name] = network?.Aliases ?? [];
+    addresses[name] = [network?.IPAMConfig?.IPv4Address, network?.IPAMConfig?.IPv6Address].flatMap((ip) => ip || []);
   }
   const subpaths = (api.HostConfig?.Mounts ?? []).flatMap(({ Target, VolumeOptions }) =>
     VolumeOptions?.Subpath ? [[Target, VolumeOptions.Subpath]] : [],
@@ -192,6 +200,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
   return {
     resources: toResources(api),
     aliases,
+    addresses,
     shares: listSharedResources(api),
     startedAt: api.State?.StartedAt ?? '',
     finishedAt: api.State?.FinishedAt ?? '',
@@ -200,6 +209,18 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     error: api.State?.Error ?? '',
     ...(api.HostConfig?.AutoRemove ? { autoRemove: true } : {}),
     ...(subpaths.length > 0 ? { subpaths: Object.fromEntries(subpaths) } : {}),
+  };
+}
+
+export function toEndpointConfig(endpoint: Endpoint): object {
+  const { ipv4Address, ipv6Address, linkLocalIps } = endpoint;
+  return {
+    Aliases: endpoint.aliases,
+    IPAMConfig: { IPv4Address: ipv4Address, IPv6Address: ipv6Address, LinkLocalIPs: linkLocalIps },
+    MacAddress: endpoint.macAddress,
+    DriverOpts: endpoint.driverOptions,
+    GwPriority: endpoint.gatewayPriority,
+    Links: endpoint.links,
   };
 }
 

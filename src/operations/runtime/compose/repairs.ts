@@ -1,12 +1,15 @@
 // Repairs the names, networks and limits of existing containers through the Engine API.
 import type { Cause, Change } from '../../../core/diff/change.ts';
 import { getContainerName } from '../../../core/diff/containers.ts';
+import { type Endpoint, readEndpoint } from '../../../core/render/endpoint.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
 /**
  * These networks are removed before any container starts, because their name is ambiguous or Compose would reuse them.
  */
 const REMOVE_FIRST_CAUSES = new Set<Cause>(['network-duplicate', 'network-altered']);
+
+const ENDPOINT_FIELD = /^(?:mac_address$|(?:external_)?links\.|networks\.(?!.+\.aliases\.\d+$))/;
 
 async function applyRepairs(
   run: ConvergeRun,
@@ -30,12 +33,14 @@ export async function repairInPlace(run: ConvergeRun, removed: ReadonlySet<strin
   await applyRepairs(run, 'rename', (change, id) => engine.rename(id, change.argument, signal));
   await applyRepairs(run, 'disconnect', (change, id) => engine.disconnect(id, change.argument, signal));
   await applyRepairs(run, 'connect', async (change, id) => {
-    if (change.cause === 'alias-lost') await engine.disconnect(id, change.argument, signal);
-    await engine.connect(id, change.argument, change.aliases, signal);
+    const endpoint = await loadEndpoint(run, change);
+    if (change.cause !== 'disconnected') await engine.disconnect(id, change.argument, signal);
+    await engine.connect(id, change.argument, endpoint, signal);
   });
-  await applyRepairs(run, 'update', (change, id) =>
-    engine.update(id, run.getService(change.service).resources, signal),
-  );
+  await applyRepairs(run, 'update', (change, id) => {
+    const { resources, fields } = run.getService(change.service);
+    return engine.update(id, resources, signal, Number(fields['memswap_limit']) || undefined);
+  });
   const detachAndRemove = async (_change: Change, network: string): Promise<void> => {
     // A network cannot be removed while containers are attached. The containers that need it are recreated later.
     for (const { id, networks } of run.evaluated.index.containers.get(run.desired.project) ?? [])
@@ -44,6 +49,19 @@ export async function repairInPlace(run: ConvergeRun, removed: ReadonlySet<strin
     await engine.removeNetwork(network, signal);
   };
   await applyRepairs(run, 'remove-network', detachAndRemove, ({ cause }) => REMOVE_FIRST_CAUSES.has(cause));
+}
+
+/** The stored fields may be masked, so anything beyond aliases comes from the model. Loading that can cost a Compose call. */
+async function loadEndpoint(run: ConvergeRun, change: Change): Promise<Endpoint> {
+  const { desired, containers } = run;
+  const service = run.getService(change.service);
+  const [container] = run.listContainersOf([change]);
+  const network = desired.networks.find(({ name }) => name === change.argument);
+  if (!container || !network || !Object.keys(service.fields).some((path) => ENDPOINT_FIELD.test(path)))
+    return { aliases: change.aliases };
+  const model: unknown = JSON.parse(await run.evaluated.resolved.modelText(run.signal));
+  const name = getContainerName(desired, service, container.number);
+  return readEndpoint(model, { ...container, name }, network.key, containers);
 }
 
 export const removeUnusedNetworks = (run: ConvergeRun): Promise<void> =>

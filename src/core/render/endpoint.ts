@@ -1,0 +1,58 @@
+// How Compose attaches a container to a network. The engine forgets all of it when the container is disconnected.
+import type { ObservedContainer } from '../state/observed.ts';
+import type { ComposeJson } from './project-context.ts';
+
+export interface Endpoint {
+  readonly aliases: readonly string[];
+  readonly ipv4Address?: string | undefined;
+  readonly ipv6Address?: string | undefined;
+  readonly linkLocalIps?: readonly string[] | undefined;
+  readonly macAddress?: string | undefined;
+  readonly driverOptions?: Readonly<Record<string, string>> | undefined;
+  readonly gatewayPriority?: number | undefined;
+  /** Each is `CONTAINER:ALIAS`. */
+  readonly links?: readonly string[] | undefined;
+}
+
+type Replica = Pick<ObservedContainer, 'name' | 'service' | 'number'>;
+
+const INTERFACE_NAME_OPTION = 'com.docker.network.endpoint.ifname';
+
+/** `model` is the output of `docker compose config`, and `containers` are those of its project. */
+export function readEndpoint(
+  model: ComposeJson,
+  container: Replica,
+  networkKey: string,
+  containers: readonly Replica[],
+): Endpoint {
+  const service = model.services[container.service];
+  const use = service.networks?.[networkKey] ?? {};
+  const getPriority = (key: string): number => service.networks[key]?.priority ?? 0;
+  const [primary = 'default'] = Object.keys(service.networks ?? {})
+    .sort()
+    .sort((a, b) => getPriority(b) - getPriority(a));
+  return {
+    aliases: [container.name, container.service, ...(use.aliases ?? [])],
+    ipv4Address: use.ipv4_address,
+    ipv6Address: use.ipv6_address,
+    linkLocalIps: use.link_local_ips,
+    macAddress: use.mac_address ?? (networkKey === primary ? service.mac_address : undefined),
+    driverOptions: use.interface_name
+      ? { ...use.driver_opts, [INTERFACE_NAME_OPTION]: use.interface_name }
+      : use.driver_opts,
+    gatewayPriority: use.gw_priority,
+    links: listLinks(model, container, containers),
+  };
+}
+
+function listLinks(model: ComposeJson, { service, number }: Replica, containers: readonly Replica[]): string[] {
+  const { links = [], external_links: external = [] }: Record<string, string[]> = model.services[service];
+  const internal = links.flatMap((link) => {
+    const [target, alias = target] = link.split(':');
+    const aliases = [alias, `${target}-${number}`, `${model.name}-${target}-${number}`];
+    return containers
+      .filter((other) => other.service === target)
+      .flatMap(({ name }) => aliases.map((linkName) => `${name}:${linkName}`));
+  });
+  return [...internal, ...external.map((link) => (link.includes(':') ? link : `${link}:${link}`))];
+}
