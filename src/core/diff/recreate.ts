@@ -1,6 +1,7 @@
 // Decides whether a container must be recreated, and why.
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
+import { hasFixedMacAddress, listBrokenAttachments } from './attachments.ts';
 import type { Cause, FieldChange } from './change.ts';
 import { isFinished } from './containers.ts';
 import type { ServiceContext } from './context.ts';
@@ -58,6 +59,11 @@ export function findRecreateReason(
     return { cause: 'network-altered', detail: altered.name };
   const lost = service.networks.find((network) => !networkDiff.idByName.has(network.name));
   if (lost && !isFinished(context, service, container, before)) return { cause: 'network-missing', detail: lost.name };
+  const detached = listBrokenAttachments(context, service, container).find(({ network }) =>
+    hasFixedMacAddress(context.desired, service, network.name),
+  );
+  if (detached && !isFinished(context, service, container, before))
+    return { cause: detached.cause, detail: detached.detail };
   const mounted = new Set(container.mounts.filter((mount) => mount.kind === 'volume').map((mount) => mount.name));
   const volume = service.volumes.find((name) => !mounted.has(name));
   if (volume) return { cause: 'volume-missing', detail: volume };

@@ -1,8 +1,9 @@
 // Finds the repairs that keep a container: start, restart, signal, rename, reconnect and update.
 
 import { isSameDefinition } from '../render/desired-digest.ts';
-import type { Desired, DesiredService, Resources } from '../state/desired.ts';
-import type { ContainerDetail, ObservedContainer } from '../state/observed.ts';
+import type { DesiredService, Resources } from '../state/desired.ts';
+import type { ObservedContainer } from '../state/observed.ts';
+import { listBrokenAttachments } from './attachments.ts';
 import { getContainerName, identifyContainer, isFinished, RUNNING } from './containers.ts';
 import type { AddChange, ServiceContext } from './context.ts';
 import { getExpectedResources } from './expected.ts';
@@ -15,31 +16,13 @@ function diffResources(want: Resources, have: Resources): string[] {
     .map((key) => `${key} ${have[key]} → ${want[key]}`);
 }
 
-/** An IPv6 address has many spellings, and a masked one has none to compare. For those, any fixed one of the family counts. */
-function listLostAddresses(
-  { networks }: Desired,
-  { fields }: DesiredService,
-  { addresses }: ContainerDetail,
-  network: string,
-): readonly string[] {
-  const actual = addresses?.[network];
-  if (!actual) return [];
-  const key = networks.find(({ name }) => name === network)?.key;
-  return (['ipv4_address', 'ipv6_address'] as const).filter((field) => {
-    const declared = fields[`networks.${key}.${field}`];
-    if (!declared) return false;
-    if (field === 'ipv6_address') return !actual.some((address) => address.includes(':'));
-    return !actual.some((address) => (declared.startsWith('~') ? !address.includes(':') : address === declared));
-  });
-}
-
 export function repairContainer(
   context: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
   before: DesiredService | undefined,
 ): void {
-  const { desired, network: networkDiff } = context;
+  const { desired } = context;
   const add: AddChange = (kind, cause, rest) => {
     if (kind === 'start' || kind === 'restart') context.started.add(service.name);
     context.add(kind, cause, rest);
@@ -52,16 +35,8 @@ export function repairContainer(
   const finished = isFinished(context, service, container, before);
   if (container.state === 'paused') add('unpause', 'paused', subject);
   if (!finished) {
-    for (const network of service.networks) {
-      const id = networkDiff.idByName.get(network.name);
-      if (!container.networks.some((net) => net.name === network.name && (net.id === id || net.id === '')))
-        add('connect', 'disconnected', {
-          ...subject,
-          detail: network.name,
-          argument: network.name,
-          aliases: network.aliases,
-        });
-    }
+    for (const { cause, detail, network } of listBrokenAttachments(context, service, container))
+      add('connect', cause, { ...subject, detail, argument: network.name, aliases: network.aliases });
     if (service.networks.length > 0)
       for (const net of container.networks)
         if (!service.networks.some((network) => network.name === net.name))
@@ -69,19 +44,6 @@ export function repairContainer(
   }
   const detail = container.detail;
   if (detail && !finished) {
-    for (const network of service.networks) {
-      const aliases = detail.aliases[network.name];
-      if (!aliases || !container.networks.some((net) => net.name === network.name)) continue;
-      const lost = network.aliases.filter((alias) => !aliases.includes(alias));
-      const missing = lost.length > 0 ? lost : listLostAddresses(desired, service, detail, network.name);
-      if (missing.length > 0)
-        add('connect', lost.length > 0 ? 'alias-lost' : 'address-lost', {
-          ...subject,
-          detail: `${missing.join(', ')} on ${network.name}`,
-          argument: network.name,
-          aliases: network.aliases,
-        });
-    }
     const differing = diffResources(getExpectedResources(context, service, container), detail.resources);
     if (differing.length > 0) add('update', 'resources-changed', { ...subject, detail: differing.join(', ') });
   }

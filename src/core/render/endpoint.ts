@@ -7,7 +7,6 @@ export interface Endpoint {
   readonly ipv4Address?: string | undefined;
   readonly ipv6Address?: string | undefined;
   readonly linkLocalIps?: readonly string[] | undefined;
-  readonly macAddress?: string | undefined;
   readonly driverOptions?: Readonly<Record<string, string>> | undefined;
   readonly gatewayPriority?: number | undefined;
   /** Each is `CONTAINER:ALIAS`. */
@@ -27,16 +26,11 @@ export function readEndpoint(
 ): Endpoint {
   const service = model.services[container.service];
   const use = service.networks?.[networkKey] ?? {};
-  const getPriority = (key: string): number => service.networks[key]?.priority ?? 0;
-  const [primary = 'default'] = Object.keys(service.networks ?? {})
-    .sort()
-    .sort((a, b) => getPriority(b) - getPriority(a));
   return {
     aliases: [container.name, container.service, ...(use.aliases ?? [])],
     ipv4Address: use.ipv4_address,
     ipv6Address: use.ipv6_address,
     linkLocalIps: use.link_local_ips,
-    macAddress: use.mac_address ?? (networkKey === primary ? service.mac_address : undefined),
     driverOptions: use.interface_name
       ? { ...use.driver_opts, [INTERFACE_NAME_OPTION]: use.interface_name }
       : use.driver_opts,

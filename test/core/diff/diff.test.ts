@@ -86,26 +86,40 @@ describe('the drift matrix', () => {
       { have: ['10.0.0.5'], changes: [] },
       { have: ['10.0.0.6'], changes: ['connect web: address-lost'] },
       { have: [], changes: ['connect web: address-lost'] },
-    ].map(({ have, changes }) => [
-      `a container that should have 10.0.0.5 has the fixed addresses [${have}]`,
-      {
-        desired: desired([service({ fields: { 'networks.default.ipv4_address': '10.0.0.5' } })]),
-        index: observed([detailed({ addresses: { shop_default: have } })]),
-      },
-      changes,
-    ] as [string, object, string[]]),
+    ].map(
+      ({ have, changes }) =>
+        [
+          `a container that should have 10.0.0.5 has the fixed addresses [${have}]`,
+          {
+            desired: desired([service({ fields: { 'networks.default.ipv4_address': '10.0.0.5' } })]),
+            index: observed([detailed({ addresses: { shop_default: have } })]),
+          },
+          changes,
+        ] as [string, object, string[]],
+    ),
     ...[
       { have: 259_999_984, changes: [] },
       { have: 260_000_000, changes: [] },
       { have: 261_000_000, changes: ['update web: resources-changed'] },
-    ].map(({ have, changes }) => [
-      `a container with \`cpus: 0.26\` has ${have} nanoseconds`,
+    ].map(
+      ({ have, changes }) =>
+        [
+          `a container with \`cpus: 0.26\` has ${have} nanoseconds`,
+          {
+            desired: desired([service({ resources: { ...NO_LIMITS, nanoCpus: 260_000_000 } })]),
+            index: observed([detailed({ resources: { ...NO_LIMITS, nanoCpus: have } })]),
+          },
+          changes,
+        ] as [string, object, string[]],
+    ),
+    [
+      'a detached container with a fixed MAC address is recreated',
       {
-        desired: desired([service({ resources: { ...NO_LIMITS, nanoCpus: 260_000_000 } })]),
-        index: observed([detailed({ resources: { ...NO_LIMITS, nanoCpus: have } })]),
+        desired: desired([service({ fields: { 'networks.default.mac_address': '02:00:00:00:00:01' } })]),
+        index: observed([container({ networks: [] })]),
       },
-      changes,
-    ] as [string, object, string[]]),
+      ['recreate web: disconnected'],
+    ],
     [
       'a raised limit is reset',
       {

@@ -217,7 +217,6 @@ export function toEndpointConfig(endpoint: Endpoint): object {
   return {
     Aliases: endpoint.aliases,
     IPAMConfig: { IPv4Address: ipv4Address, IPv6Address: ipv6Address, LinkLocalIPs: linkLocalIps },
-    MacAddress: endpoint.macAddress,
     DriverOpts: endpoint.driverOptions,
     GwPriority: endpoint.gatewayPriority,
     Links: endpoint.links,

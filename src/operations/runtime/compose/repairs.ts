@@ -9,7 +9,7 @@ import type { ConvergeRun } from './converge-run.ts';
  */
 const REMOVE_FIRST_CAUSES = new Set<Cause>(['network-duplicate', 'network-altered']);
 
-const ENDPOINT_FIELD = /^(?:mac_address$|(?:external_)?links\.|networks\.(?!.+\.aliases\.\d+$))/;
+const ENDPOINT_FIELD = /^(?:(?:external_)?links\.|networks\.(?!.+\.aliases\.\d+$))/;
 
 async function applyRepairs(
   run: ConvergeRun,
