@@ -123,6 +123,8 @@ export interface ContainerEngine {
   readRegistryDigest(image: string, signal: AbortSignal): Promise<string>;
   /** Returns the paths that a local image declares with `VOLUME`. */
   listImageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]>;
+  /** Identifies an image's layers and settings, without the labels that Windlass and Compose add. Null if it does not exist. */
+  digestImageContent(id: string, signal: AbortSignal): Promise<string | null>;
   tagImage(id: string, reference: string, signal: AbortSignal): Promise<void>;
   /** Streams an image without its tags, as `docker save` does. */
   saveImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;

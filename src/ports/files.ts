@@ -50,7 +50,7 @@ export interface NumericUser {
   readonly gid: number | null;
 }
 
-/** The source of a writable bind mount, relative to the project folder. */
+/** The source of a bind mount, relative to the project folder. It stays when its last tracked file is removed. */
 export interface WritablePath {
   readonly path: string;
   /** Gets write access to the files and folders that are created at or below the path. */

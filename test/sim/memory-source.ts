@@ -5,6 +5,11 @@ import type { Listing, TreeEntry } from '../../src/core/state/listing.ts';
 import type { FileChange } from '../../src/ports/clone.ts';
 import type { CommitFacts, ListedTag, SignedObject, Source, SourceSpec } from '../../src/ports/source.ts';
 
+const LINK = '\0link:';
+
+/** The content of a pushed file that is a symbolic link. */
+export const link = (target: string): string => LINK + target;
+
 type Tree = Readonly<Record<string, string>>;
 
 const hashObject = (kind: string, bytes: Buffer): string =>
@@ -29,10 +34,11 @@ export class MemorySource implements Source {
     }
     this.#files = next;
     const entries: TreeEntry[] = Object.entries(next).map(([path, text]) => {
-      const bytes = Buffer.from(text);
+      const isLink = text.startsWith(LINK);
+      const bytes = Buffer.from(isLink ? text.slice(LINK.length) : text);
       const oid = hashObject('blob', bytes);
       this.#blobs.set(oid, bytes);
-      return { path, mode: '100644', oid };
+      return { path, mode: isLink ? '120000' : '100644', oid };
     });
     entries.sort((a, b) => Buffer.compare(Buffer.from(a.path), Buffer.from(b.path)));
     const folders = new Set(['']);

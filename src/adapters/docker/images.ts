@@ -1,5 +1,7 @@
-// The Engine API calls that tag, transfer and remove local images.
+// The Engine API calls that compare, tag, transfer and remove local images.
 import { Fault } from '../../core/fault.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import { LABELS } from '../../core/state/labels.ts';
 import { type ApiClient, toAbortFault } from './api/client.ts';
 import { splitImage } from './image-pull.ts';
 
@@ -7,6 +9,27 @@ export async function listImageVolumes(client: ApiClient, image: string, signal:
   const path = `/images/${image.split('/').map(encodeURIComponent).join('/')}/json`;
   const found = await client.json<{ Config?: { Volumes?: object | null } | null }>({ method: 'GET', path, signal });
   return Object.keys(found.Config?.Volumes ?? {});
+}
+
+interface ApiImageInspect {
+  readonly Os?: string;
+  readonly Architecture?: string;
+  readonly Variant?: string;
+  readonly RootFS?: { readonly Layers?: readonly string[] };
+  readonly Config?: { readonly Image?: string; readonly Labels?: Readonly<Record<string, string>> | null };
+}
+
+export async function digestImageContent(client: ApiClient, id: string, signal: AbortSignal): Promise<string | null> {
+  const path = `/images/${encodeURIComponent(id)}/json`;
+  const { status, body } = await client.send({ method: 'GET', path, accept: [404], signal });
+  if (status === 404) return null;
+  const { Os, Architecture, Variant, RootFS, Config }: ApiImageInspect = JSON.parse(body.toString('utf8'));
+  // The classic builder notes the parent image, which differs with each label.
+  const { Image: _parent, Labels, ...settings } = Config ?? {};
+  const labels = Object.entries(Labels ?? {}).filter(
+    ([key]) => key !== LABELS.build && !key.startsWith('com.docker.compose.'),
+  );
+  return digestParts(JSON.stringify([Os, Architecture, Variant, RootFS?.Layers, settings, labels]));
 }
 
 export async function tagImage(client: ApiClient, id: string, reference: string, signal: AbortSignal): Promise<void> {

@@ -17,7 +17,7 @@ export const CAUSES = {
   leftover: 'left behind by an interrupted recreate',
   'definition-changed': 'its definition changed',
   'definition-foreign': 'it was created from a different definition',
-  'build-changed': 'its build context changed',
+  'build-changed': 'an input of its build changed',
   'content-changed': 'a mounted file changed',
   'file-edited': 'a mounted file was edited manually',
   'image-moved': 'its tag now points to a different image',

@@ -1,18 +1,24 @@
 // Compares a container's image with the one that its service should run.
-import { findPinnedImage } from '../images/pins.ts';
+import { findBuilder, findPinnedImage } from '../images/pins.ts';
 import type { DesiredService } from '../state/desired.ts';
 import { formatImage } from '../state/image-pin.ts';
+import { LABELS } from '../state/labels.ts';
 import type { ObservedContainer } from '../state/observed.ts';
 import type { Cause } from './change.ts';
 import type { ServiceContext } from './context.ts';
 import { findObservedImage } from './observed-index.ts';
 
 export function findImageChange(
-  { index, images, applied }: ServiceContext,
+  { desired, index, images, applied }: ServiceContext,
   service: DesiredService,
   container: ObservedContainer,
 ): { cause: Cause; detail: string } | null {
   const pin = images?.pins[service.name];
+  // The definition of a service that runs another's build does not change with it, and the tag moves only later.
+  const build = pin || service.build ? null : findBuilder(desired, service.image)?.build;
+  const running = build && findObservedImage(index, container.imageId);
+  if (running && running.labels[LABELS.build] !== build.digest)
+    return { cause: 'build-changed', detail: build.context };
   const id = pin ? (findPinnedImage(index, pin) ?? pin).id : findObservedImage(index, service.image)?.id;
   if (id === undefined || id === container.imageId) return null;
   const deployed = applied?.images?.[service.name];

@@ -1,6 +1,6 @@
 // Finds the mounts whose content changed in git or on disk.
 import { isWithin } from '../paths.ts';
-import type { Desired, DesiredService, MountedContent } from '../state/desired.ts';
+import { type Desired, type DesiredService, listSources, type MountedContent } from '../state/desired.ts';
 import type { Reloaded } from './context.ts';
 
 export const triggersReload = ({ onChange }: MountedContent): boolean =>
@@ -15,12 +15,17 @@ export function listReloadMounts({ services }: Desired): Reloaded | null {
 }
 
 export const findEditedMounts = ({ mounts }: DesiredService, edited: readonly string[]): readonly MountedContent[] =>
-  mounts.filter(({ source, onChange }) => onChange.kind !== 'ignore' && edited.some((path) => isWithin(path, source)));
+  mounts.filter(
+    (mount) =>
+      mount.onChange.kind !== 'ignore' &&
+      listSources(mount).some((source) => edited.some((path) => isWithin(path, source))),
+  );
 
 export function findChangedMounts(before: DesiredService | undefined, after: DesiredService): string[] {
   if (!before) return [];
   const old = new Map(before.mounts.map((mount) => [mount.target, mount.digest]));
-  return after.mounts
+  const targets = after.mounts
     .filter((mount) => mount.onChange.kind === 'recreate' && old.get(mount.target) !== mount.digest)
     .map((mount) => mount.target);
+  return before.fixedInputs === after.fixedInputs ? targets : [...targets, 'a link or seccomp profile'];
 }

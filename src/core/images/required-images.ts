@@ -58,7 +58,18 @@ export function listRequiredImages(
       if (builder || !findObservedImage(index, image)) requireImage(service, image, builder);
     }
   }
+  // Iterating over a set also visits what is added meanwhile.
+  for (const service of build)
+    for (const base of desired.services)
+      if (service.build?.bases?.includes(base.name)) requireImage(base, base.image, base);
   return { pull, build: [...build] };
+}
+
+/** Groups builds so that each follows its bases. Compose would build them all at once, and `FROM` would find an old image. */
+export function orderBuilds(services: readonly DesiredService[]): (readonly DesiredService[])[] {
+  const waits = ({ build }: DesiredService): boolean => services.some(({ name }) => build?.bases?.includes(name));
+  const { now = [], later = [] } = Object.groupBy(services, (service) => (waits(service) ? 'later' : 'now'));
+  return now.length === 0 ? [] : [now, ...orderBuilds(later)];
 }
 
 function requireDigest(service: DesiredService, pin: ImagePin): string {

@@ -1,7 +1,7 @@
-// Digests the mounted files and build inputs of a service, which Compose's config hash ignores.
+// Digests the mounted files of a service, which Compose's config hash ignores.
 import { createHash } from 'node:crypto';
 import { isWithin } from '../paths.ts';
-import type { DesiredService, MountedContent } from '../state/desired.ts';
+import type { MountedContent } from '../state/desired.ts';
 import type { ComposeJson, ProjectContext } from './project-context.ts';
 
 export const digestParts = (...parts: readonly string[]): string => {
@@ -45,45 +45,51 @@ export function getInjectedContent(context: ProjectContext, definition: ComposeJ
   return [content, environment, isSet ? (context.environment[environment] ?? null) : null];
 }
 
+/** The host paths that a service mounts, as binds, configs or secrets. */
+export function listFileMounts(model: ComposeJson, name: string): string[] {
+  const service = model.services[name];
+  return [
+    ...(service.volumes ?? []).flatMap((volume: ComposeJson) => (volume.type === 'bind' ? volume.source : [])),
+    ...['configs', 'secrets'].flatMap((kind) =>
+      (service[kind] ?? []).flatMap((use: ComposeJson) => model[kind]?.[use.source]?.file ?? []),
+    ),
+  ];
+}
+
+function digestMount(context: ProjectContext, source: string): Pick<MountedContent, 'digest' | 'realSource'> {
+  const link = context.inputs?.links.get(source);
+  return link ? { digest: link.digest, realSource: link.path } : { digest: digestContent(context, source) ?? '' };
+}
+
 export function listMountedContent(context: ProjectContext, model: ComposeJson, name: string): MountedContent[] {
   const service = model.services[name];
   const onChange = context.extensions[name]?.onFileChange ?? { kind: 'recreate' };
   const mounts: MountedContent[] = [];
   for (const volume of service.volumes ?? []) {
     if (volume.type !== 'bind') continue;
-    const digest = digestContent(context, volume.source);
-    if (digest) mounts.push({ kind: 'bind', source: volume.source, target: volume.target, digest, onChange });
+    const content = digestMount(context, volume.source);
+    if (content.digest)
+      mounts.push({ kind: 'bind', source: volume.source, target: volume.target, ...content, onChange });
   }
   for (const kind of ['config', 'secret'] as const) {
     for (const use of service[`${kind}s`] ?? []) {
       const definition = model[`${kind}s`]?.[use.source];
       if (!definition || definition.external) continue;
       const target = use.target ?? (kind === 'config' ? `/${use.source}` : `/run/secrets/${use.source}`);
-      const digest = definition.file
-        ? digestContent(context, definition.file)
-        : digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition)));
+      const content = definition.file
+        ? digestMount(context, definition.file)
+        : { digest: digestParts(context.salt, JSON.stringify(getInjectedContent(context, definition))) };
       // Content that Compose injects at creation cannot be refreshed in place, regardless of onFileChange.
       const injected = !definition.file;
-      if (digest)
+      if (content.digest)
         mounts.push({
           kind,
           source: definition.file ?? use.source,
           target,
-          digest,
+          ...content,
           onChange: injected ? { kind: 'recreate' } : onChange,
         });
     }
   }
   return mounts;
-}
-
-export function digestBuild(context: ProjectContext, service: ComposeJson): DesiredService['build'] {
-  const build = service.build;
-  if (!build) return null;
-  const content = digestContent(context, build.context) ?? '';
-  const extra = Object.values(build.additional_contexts ?? {}).map(
-    (path) => digestContent(context, String(path)) ?? '',
-  );
-  const { labels: _labels, ...inputs } = build;
-  return { context: build.context, digest: digestParts(content, ...extra, JSON.stringify(inputs)) };
 }

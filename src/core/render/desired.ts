@@ -122,7 +122,7 @@ function readExternalContainers(service: ComposeJson): Pick<DesiredService, 'str
   return names.length === 0 ? {} : { strangers: [...new Set(names)] };
 }
 
-function getImageName(project: string, name: string, service: ComposeJson): string {
+export function getImageName(project: string, name: string, service: ComposeJson): string {
   return service.image ?? `${project}-${name}`;
 }
 
@@ -147,6 +147,8 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
       if (!hash) throw new Error(`no hash for service ${name}`);
       const laterHash = laterHashes.services.get(name)?.hash ?? hash.hash;
       const labels: Record<string, string> = service.labels ?? {};
+      const bases = context.inputs?.builds.get(name)?.bases ?? [];
+      const fixed = context.inputs?.services.get(name)?.digest;
       const named: [string, string][] = (service.volumes ?? [])
         .filter((volume: ComposeJson) => volume.type === 'volume' && volume.source)
         .map((volume: ComposeJson) => [volume.target, getResourceName(model.volumes, volume.source, project)]);
@@ -165,7 +167,13 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         ...readExternalContainers(service),
         image: getImageName(project, name, service),
         pullPolicy: readPullPolicy(service),
-        build: service.build ? { context: service.build.context, digest: labels[LABELS.build] ?? '' } : null,
+        build: service.build
+          ? {
+              context: service.build.context,
+              digest: labels[LABELS.build] ?? '',
+              ...(bases.length > 0 ? { bases } : {}),
+            }
+          : null,
         replicas: service.scale ?? service.deploy?.replicas ?? 1,
         containerName: service.container_name ?? null,
         resources: readResources(service),
@@ -175,6 +183,7 @@ export function buildDesired(context: ProjectContext, text: string): Desired {
         volumes: named.map(([, volume]) => volume),
         volumeAt: Object.fromEntries(named),
         mounts: listMountedContent(context, model, name),
+        ...(fixed ? { fixedInputs: fixed } : {}),
         ports: readPorts(service),
         dependsOn: Object.entries<ComposeJson>(service.depends_on ?? {}).map(([other, rule]) => ({
           service: other,

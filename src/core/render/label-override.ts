@@ -2,7 +2,7 @@
 import type { MountedContent } from '../state/desired.ts';
 import { LABELS } from '../state/labels.ts';
 import { hashProject } from './config-hash.ts';
-import { digestBuild, digestParts, listMountedContent } from './content-digests.ts';
+import { digestParts, listMountedContent } from './content-digests.ts';
 import type { ComposeJson, ProjectContext } from './project-context.ts';
 import { getRawEntries, getRawField, parseRawJson, stringifyRawJson, toJs } from './raw-json.ts';
 
@@ -17,9 +17,11 @@ export function buildLabelOverride(context: ProjectContext, text: string): strin
   for (const name of Object.keys(model.services ?? {})) {
     const labels: Record<string, string> = {};
     const mounts = filterRecreating(listMountedContent(context, model, name));
-    if (mounts.length > 0)
-      labels[LABELS.content] = digestParts(...mounts.flatMap((mount) => [mount.target, mount.digest]));
-    const build = digestBuild(context, model.services[name]);
+    const contents = mounts.flatMap((mount) => [mount.target, mount.digest]);
+    const fixed = context.inputs?.services.get(name)?.digest;
+    if (fixed) contents.push(fixed);
+    if (contents.length > 0) labels[LABELS.content] = digestParts(...contents);
+    const build = context.inputs?.builds.get(name);
     if (build) labels[LABELS.build] = build.digest;
     const hash = hashes.get(name);
     if (hash?.needsIds) labels[LABELS.definition] = digestParts(hash.hash, JSON.stringify(labels));

@@ -12,6 +12,19 @@ export interface ServiceExtension {
 /** What identifies the content of a mount from the overlay: the files that git tracks there, or the version of an untracked file. */
 export type OverlayContent = { readonly trackedPath: string } | { readonly version: string };
 
+/** The digests of the inputs that cannot be identified without reading files. An empty digest adds nothing to a label. */
+export interface InputDigests {
+  /** By source, the mounts whose real path is another. */
+  readonly links: ReadonlyMap<string, { readonly path: string; readonly digest: string }>;
+  /** By service, what only a new container picks up, regardless of `onFileChange`. */
+  readonly services: ReadonlyMap<string, { readonly digest: string }>;
+  /** By service. */
+  readonly builds: ReadonlyMap<
+    string,
+    { readonly image: string; readonly digest: string; readonly bases: readonly string[] }
+  >;
+}
+
 export interface ProjectContext {
   readonly stack: string;
   readonly revision: string;
@@ -25,6 +38,7 @@ export interface ProjectContext {
   readonly decrypted?: Desired['decrypted'];
   /** The content of overlay mounts, by absolute source path. */
   readonly overlayContent?: ReadonlyMap<string, OverlayContent>;
+  readonly inputs?: InputDigests;
   readonly extensions: Readonly<Record<string, ServiceExtension>>;
   /** Owners of volumes by their key in the Compose file. */
   readonly owners: readonly VolumeOwner[];

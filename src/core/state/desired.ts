@@ -38,11 +38,21 @@ export interface MountedContent {
   readonly kind: 'bind' | 'config' | 'secret';
   /** Absolute path in the stack's project folder; for inline content the name of the config or secret. */
   readonly source: string;
+  /** The path that `source` leads to, if that is another. Read it with `getRealSource`. */
+  readonly realSource?: string;
   readonly target: string;
   /** SHA-256 over content (files: bytes and mode; folders: every path, mode and blob id). */
   readonly digest: string;
   readonly onChange: OnFileChange;
 }
+
+export const getRealSource = ({ source, realSource }: MountedContent): string => realSource ?? source;
+
+/** The link is needed too, because the engine follows it whenever the container starts. */
+export const listSources = ({ source, realSource }: MountedContent): string[] => [
+  source,
+  ...(realSource ? [realSource] : []),
+];
 
 export interface DesiredNetwork {
   readonly key: string;
@@ -91,7 +101,8 @@ export interface DesiredService {
   readonly strangers?: readonly string[];
   readonly image: string;
   readonly pullPolicy: 'missing' | 'always' | 'never' | 'build';
-  readonly build: { readonly context: string; readonly digest: string } | null;
+  /** `bases` are the services whose images the build uses. */
+  readonly build: { readonly context: string; readonly digest: string; readonly bases?: readonly string[] } | null;
   readonly replicas: number;
   readonly containerName: string | null;
   readonly resources: Resources;
@@ -108,6 +119,8 @@ export interface DesiredService {
   /** The same volume names by mount target. Absent in older records. */
   readonly volumeAt?: Readonly<Record<string, string>>;
   readonly mounts: readonly MountedContent[];
+  /** The digest of its seccomp profile, and of the targets of links that it mounts without being recreated for their content. */
+  readonly fixedInputs?: string;
   readonly ports: readonly PublishedPort[];
   readonly dependsOn: readonly {
     readonly service: string;

@@ -127,7 +127,13 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
   const finish = (stack: string, outcome: RunRecord['outcome'], message: string): void => {
     const recorder = runs.get(stack);
     if (!recorder?.isOpen) return;
-    recorder.update({ digest: run.stacks.get(stack)?.resolved.desired.digest ?? recorder.record.digest });
+    // Generated secrets and unchanged builds replace the planned evaluation.
+    const evaluated = run.stacks.get(stack);
+    if (evaluated)
+      recorder.update({
+        digest: evaluated.resolved.desired.digest,
+        changes: evaluated.diff.changes.map((change) => deps.redact(formatChange(change))),
+      });
     recorder.finish(outcome, message);
   };
   const ended = new Set<string>();

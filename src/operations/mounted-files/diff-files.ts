@@ -5,7 +5,7 @@ import { isSecretFile } from '../../core/diff/mask-lines.ts';
 import { diffText } from '../../core/diff/text-diff.ts';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
-import type { Desired, MountedContent } from '../../core/state/desired.ts';
+import { type Desired, getRealSource, type MountedContent } from '../../core/state/desired.ts';
 import type { TreeEntry } from '../../core/state/listing.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -69,7 +69,7 @@ function selectMounted(
 ): ReadonlyMap<string, MountedFile> {
   const mounted = new Map<string, MountedFile>();
   for (const mount of listMounts(desired)) {
-    const root = toRepositoryPath(deps, desired, mount.source);
+    const root = toRepositoryPath(deps, desired, getRealSource(mount));
     if (root === null) continue;
     for (const file of files) {
       const inside = root === '' ? file.path : pathWithin(root, file.path);

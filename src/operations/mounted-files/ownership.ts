@@ -3,6 +3,7 @@
 import { join, relative } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
 import { findWritableTargets, listServiceMounts } from '../../core/state/bind-mounts.ts';
+import { getRealSource } from '../../core/state/desired.ts';
 import { isWrittenByWindlass, parseLine } from '../../core/state/file-record.ts';
 import type { ChangedFile, FileOwnership } from '../../ports/files.ts';
 import type { WritableFiles } from '../../state/records/files.ts';
@@ -59,7 +60,7 @@ export async function loadOwnership(
       return { keepsEdits: true, ...(mayDelete ? { mountFolder: relative(directory, mount) } : {}) };
     }
     wasWritable ??= loadWasWritable({ store, state }, stack.name, directory);
-    const readers = contents.filter((mount) => isWithin(hostPath, mount.source));
+    const readers = contents.filter((mount) => isWithin(hostPath, getRealSource(mount)));
     const isIgnored = readers.length > 0 && readers.every(({ onChange }) => onChange.kind === 'ignore');
     return isIgnored || wasWritable(path) ? { keepsEdits: true, resetsMode: true } : {};
   };

@@ -3,6 +3,7 @@
 import { dirname, join } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import { getRealSource } from '../../core/state/desired.ts';
 import { formatUnownedLine, isUpToDate, parseLine, recordIntent } from '../../core/state/file-record.ts';
 import type { FilesInput, FileToWrite, Written } from '../../ports/files.ts';
 import { addGenerationCopies } from '../../state/data-generations.ts';
@@ -16,11 +17,19 @@ import type { ResolvedStack } from './stack-mounts.ts';
 export const getSavedDir = (stateDir: string, stack: string): string =>
   join(dirname(getTreeDir(stateDir, stack)), 'saved');
 
-/** Compares with the stored record only. */
-export function areFilesWritten({ store, state }: Pick<Dependencies, 'store' | 'state'>, stack: LoadedStack): boolean {
+export const listWantedFiles = (state: Dependencies['state'], stack: LoadedStack): readonly FileToWrite[] =>
+  addGenerationCopies(filesToWrite(stack), state.stack.generations.get(stack.name));
+
+/** Compares with the stored record only. It may also hold the `retained` records. */
+export function areFilesWritten(
+  { store, state }: Pick<Dependencies, 'store' | 'state'>,
+  stack: LoadedStack,
+  retained: Written = {},
+): boolean {
   const written = store.written(stack.name);
-  const wanted = addGenerationCopies(filesToWrite(stack), state.stack.generations.get(stack.name));
-  return wanted.length === Object.keys(written).length && wanted.every((file) => isUpToDate(written[file.path], file));
+  const wanted = listWantedFiles(state, stack);
+  const recorded = Object.keys(written).filter((path) => retained[path] !== written[path]);
+  return wanted.length === recorded.length && wanted.every((file) => isUpToDate(written[file.path], file));
 }
 
 export async function describeFiles(deps: Dependencies, subject: ResolvedStack): Promise<FilesInput> {
@@ -42,7 +51,7 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
   const files = addGenerationCopies(tracked, generation).map((file): FileToWrite => {
     const rules = ownership(file.path);
     const hostPath = join(directory, file.path);
-    const reactions = mounts.filter((mount) => mount.source === hostPath).map(({ onChange }) => onChange.kind);
+    const reactions = mounts.filter((mount) => getRealSource(mount) === hostPath).map(({ onChange }) => onChange.kind);
     // A single-file mount holds on to the inode: after a rename, the running service's writes would be lost.
     // Executables are still renamed, because they may be running.
     const isChosen = parseLine(before[file.path] ?? '').chosen === file.oid;

@@ -5,6 +5,7 @@ import { listReloadMounts } from '../../core/diff/mounts.ts';
 import type { ObservedIndex } from '../../core/diff/observed-index.ts';
 import { assumeEmptyEngine, findObservationFault } from '../../core/diff/partial-observation.ts';
 import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
+import { isSameReference } from '../../core/images/pins.ts';
 import { unpinLostBuilds } from '../../core/images/required-images.ts';
 import type { ImageOptions } from '../../core/images/select-images.ts';
 import {
@@ -16,7 +17,7 @@ import {
 import { listStacksOnNode } from '../../core/spec/fleet-index.ts';
 import type { LoadedFleet, LoadedStack } from '../../core/spec/loaded.ts';
 import { hasPartialDeploy } from '../../core/state/applied.ts';
-import type { Desired } from '../../core/state/desired.ts';
+import { type Desired, listSources } from '../../core/state/desired.ts';
 import type { ImageSelection } from '../../core/state/image-pin.ts';
 import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { rediscoverGeneration } from '../../state/data-generations.ts';
@@ -290,6 +291,20 @@ export class StackEvaluator {
     };
   }
 
+  /** Evaluates the stack again after the builds of `images` have taken their earlier digests, so that their pins apply again. */
+  async keepBuilds(evaluated: EvaluatedStack, images: readonly string[], signal: AbortSignal): Promise<EvaluatedStack> {
+    const { stack, snapshot } = evaluated;
+    const resolved = await this.#resolver.resolve(stack, snapshot, signal);
+    const index = await this.#node.observer.observe([resolved.desired.project]);
+    const deployed = Object.entries(selectStackImages(this.#deps, stack, resolved.desired, index, {}).pins);
+    const kept = deployed.filter(([, { reference }]) => images.some((image) => isSameReference(image, reference)));
+    const selection = { ...evaluated.images, pins: { ...evaluated.images.pins, ...Object.fromEntries(kept) } };
+    return {
+      ...(await this.#compare(stack, snapshot, resolved, selection, index)),
+      rolledBackFrom: evaluated.rolledBackFrom,
+    };
+  }
+
   async #compare(
     stack: LoadedStack,
     snapshot: FleetSnapshot,
@@ -343,7 +358,7 @@ export class StackEvaluator {
     const stack = subject.stack.name;
     const { desired } = subject.resolved;
     const mounted = desired.services.flatMap((service) =>
-      service.mounts.filter((mount) => mount.source.startsWith('/')).map((mount) => mount.source),
+      service.mounts.filter((mount) => mount.source.startsWith('/')).flatMap(listSources),
     );
     if (mounted.length === 0 || !this.#node.runtime(subject.stack.runtime).usesProjectFolder) return [];
     const { files, settings, store, state } = this.#deps;

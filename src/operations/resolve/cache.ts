@@ -15,7 +15,7 @@ import { isOnOwnNode, Resolution, type ResolveRequest } from './resolution.ts';
 import { fingerprintSecrets, hideSecrets } from './secrets.ts';
 
 /** Increase this when the same input resolves to a different result. */
-const RESOLVE_VERSION = 9;
+const RESOLVE_VERSION = 10;
 /** About this many bytes of models stay in memory, so that a deploy need not resolve again what its plan has resolved. */
 const MAX_MODEL_BYTES = 4 * 1024 * 1024;
 
@@ -57,7 +57,7 @@ export class ResolveCache {
   /** Pass an empty version for a digest that survives an upgrade of Compose. */
   digestInput(request: ResolveRequest, composeVersion: string): string {
     const { stack, snapshot, variant } = request;
-    const { settings, hostFiles } = this.#deps;
+    const { settings, hostFiles, state } = this.#deps;
     const input = [
       RESOLVE_VERSION,
       HASH_RECIPE,
@@ -70,6 +70,7 @@ export class ResolveCache {
       hostFiles.overlay,
       hostFiles.allowedDirectories,
       ...(settings.secretSchemes ?? []),
+      state.stack.digestAliases.get(stack.name),
     ];
     return createHash('sha256').update(JSON.stringify(input)).digest('hex');
   }

@@ -1,21 +1,24 @@
 // Checks that every path that the model mounts or builds from will hold what a checkout would hold there.
 import { relative } from 'node:path';
 import { isWithin } from '../../core/paths.ts';
-import { isDockerIgnored } from '../../core/render/mounts/dockerignore.ts';
+import { parseDockerignore } from '../../core/render/mounts/dockerignore.ts';
 import { listUsedPaths, type UsedPath } from '../../core/render/mounts/used-paths.ts';
+import type { ProjectContext } from '../../core/render/project-context.ts';
 import { basename } from '../../core/spec/repository-path.ts';
 import { LOCAL_NODE } from '../../core/state/placement.ts';
 import { getProjectPath, getStacksDir, pathWithin } from '../stack-paths.ts';
+import { RevisionFiles } from './digests/revision-files.ts';
 import { describeUntraced } from './inputs/input-files.ts';
 import type { Scratch } from './inputs/scratch.ts';
 import { isOnOwnNode, type Resolution } from './resolution.ts';
 
 /** `model` has been rewritten, so paths that the overlay provides are no longer below the tree. */
-export async function checkUsedPaths(resolution: Resolution, model: string): Promise<void> {
+export async function checkUsedPaths(resolution: Resolution, context: ProjectContext, model: string): Promise<void> {
   const { treeDir, tracked, deps } = resolution;
   for (const used of listUsedPaths(model)) {
     const written = pathWithin(treeDir, used.path);
-    if (written !== null) await checkRepositoryPath(resolution, used, (await tracked.followLinks(written)) ?? written);
+    if (written !== null)
+      await checkRepositoryPath(resolution, context, used, (await tracked.followLinks(written)) ?? written);
     else if (
       isFileUse(used) &&
       !isSwarm(resolution) &&
@@ -44,13 +47,22 @@ export function refuseEscapingBuilds(resolution: Resolution, output: string, scr
 const isSwarm = ({ stack }: Resolution): boolean => stack.runtime === 'swarm';
 const isFileUse = ({ kind }: UsedPath): boolean => kind === 'secret' || kind === 'config';
 
-async function checkRepositoryPath(resolution: Resolution, used: UsedPath, path: string): Promise<void> {
+async function checkRepositoryPath(
+  resolution: Resolution,
+  context: ProjectContext,
+  used: UsedPath,
+  path: string,
+): Promise<void> {
   const { tracked, stack, snapshot, deps } = resolution;
   const problems = [...tracked.unusable].filter(([entry]) => isWithin(entry, path) || isWithin(path, entry));
   if (problems.length > 0) {
-    const dockerignore = used.kind === 'context' ? await readDockerignore(resolution, used) : '';
+    const dockerignore =
+      used.kind === 'context'
+        ? await new RevisionFiles(context, tracked).readDockerignore(used.path, used.dockerfile)
+        : '';
+    const isIgnored = parseDockerignore(dockerignore);
     for (const [entry, problem] of problems)
-      if (isWithin(path, entry) || !isDockerIgnored(dockerignore, relative(`/${path}`, `/${entry}`)))
+      if (isWithin(path, entry) || !isIgnored(relative(`/${path}`, `/${entry}`)))
         return resolution.block({ ...problem, detail: `${used.user} uses it` });
   }
   const files = tracked.list(path);
@@ -88,12 +100,4 @@ async function checkHostFile(resolution: Resolution, { path, user }: UsedPath): 
       summary: `${user} needs ${path}, which does not exist on ${resolution.stack.node === LOCAL_NODE ? 'this host' : `node ${resolution.stack.node}`}`,
       help: "create the file on the engine's host before the deploy",
     });
-}
-
-async function readDockerignore({ tracked, treeDir }: Resolution, { path, dockerfile }: UsedPath): Promise<string> {
-  for (const candidate of [...(dockerfile ? [`${dockerfile}.dockerignore`] : []), `${path}/.dockerignore`]) {
-    const entry = tracked.get(pathWithin(treeDir, candidate) ?? '');
-    if (entry) return tracked.readText(entry.oid);
-  }
-  return '';
 }

@@ -17,6 +17,7 @@ import { checkUsedPaths, refuseEscapingBuilds } from './check-paths.ts';
 import { checkUnsetVariables, warnAboutIgnoredVars } from './check-variables.ts';
 import { describeComposeError, locateKey } from './compose-errors.ts';
 import type { Declaration } from './declaration.ts';
+import { digestInputs } from './digests/input-digests.ts';
 import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
@@ -102,8 +103,11 @@ async function runCompose(
   const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
   await checkServices(resolution, unlabeled);
   checkRuntimeKeys(resolution, unlabeled);
-  await checkUsedPaths(resolution, unlabeled);
-  const labels = buildLabelOverride({ ...context, ...resolution.contextFields }, unlabeled);
+  const relocatedContext = { ...context, ...resolution.contextFields };
+  await checkUsedPaths(resolution, relocatedContext, unlabeled);
+  const inputs = await digestInputs(resolution, relocatedContext, unlabeled, declaration);
+  resolution.contextFields = { ...resolution.contextFields, inputs };
+  const labels = buildLabelOverride({ ...relocatedContext, inputs }, unlabeled);
   if (labels !== null)
     output =
       insertLabels(output, labels) ??

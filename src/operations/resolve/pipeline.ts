@@ -125,6 +125,7 @@ export async function runPipeline(
       fingerprints,
       hostFiles: [...resolution.hostFiles.values()],
       diagnostics: resolution.diagnostics,
+      hasInputDigests: true,
       ...toStoredScan(resolution.scan),
     },
   };

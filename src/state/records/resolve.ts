@@ -34,4 +34,6 @@ export interface ResolveMetadata {
   readonly hostFiles: readonly HostFile[];
   readonly diagnostics: readonly Diagnostic[];
   readonly scan?: FileScan;
+  /** Absent if the stack was last resolved by a release that digested fewer inputs. */
+  readonly hasInputDigests?: true;
 }

@@ -5,6 +5,7 @@ import type { HookState } from '../../core/hook/run-state.ts';
 import type { Generation } from '../../core/render/variant.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { CreatedRecord } from '../../core/state/created.ts';
+import type { DigestAlias } from '../../core/state/digest-alias.ts';
 import type { ImagePins } from '../../core/state/image-pin.ts';
 import type { StopTimes } from '../../core/status/stop-grace.ts';
 import type { StorageRecord } from '../../core/storage/record.ts';
@@ -45,6 +46,7 @@ export function defineStackScope(store: StateStore) {
     rejectedImages: define<readonly string[]>('rejected-images/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** It survives an uninstall, because the images do. */
     builtImages: define<readonly BuiltImage[]>('built-images/'),
+    digestAliases: define<readonly DigestAlias[]>('digest-aliases/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     healTimes: define<readonly number[]>('heals/', { clearOn: ['drill-end'] }),
     createdContainers: define<readonly CreatedRecord[]>('created/', { clearOn: ['uninstall', 'purge', 'drill-end'] }),
     /** When each deliberately stopped container was stopped, for `healStoppedAfter`. */

@@ -22,6 +22,17 @@ describe('the mounted files of a stack', () => {
     sim.source.push(Object.fromEntries(Object.entries(files).map(([path, text]) => [`stacks/shop/${path}`, text])));
   const codes = (outcome: DeployOutcome | null) => [...outcome!.failures.values()].map(({ code }) => code);
 
+  function failBuild(breakMore: () => void): void {
+    const { engine } = sim.deps;
+    const { build } = engine;
+    sim.world.failNext('build');
+    engine.build = (input) => {
+      engine.build = build;
+      breakMore();
+      return build(input);
+    };
+  }
+
   beforeEach(async () => {
     sim = new SimEnvironment();
     push({ 'compose.yaml': compose(), 'conf/c': '1' });
@@ -124,17 +135,13 @@ describe('the mounted files of a stack', () => {
     const { source } = sim;
     const { store } = sim.deps;
     const [read, appendEvent] = [source.blob.bind(source), store.appendEvent.bind(store)];
-    sim.world.failNext('build');
-    const progress = {
-      onStepStart: (_phase: string, _target: string, step: string) => {
-        if (step !== 'build-images') return;
-        source.blob = () => Promise.reject(new Error('the disk is gone'));
-        store.appendEvent = () => {
-          throw new Error('the disk is full');
-        };
-      },
-    };
-    const outcome = await sim.apply({ progress });
+    failBuild(() => {
+      source.blob = () => Promise.reject(new Error('the disk is gone'));
+      store.appendEvent = () => {
+        throw new Error('the disk is full');
+      };
+    });
+    const outcome = await sim.apply();
     expect([...outcome!.failures.values()].map(({ message }) => message)).toEqual(['injected fault']);
     [source.blob, store.appendEvent] = [read, appendEvent];
     expect(codes(await sim.apply())).toEqual([]);
@@ -219,13 +226,10 @@ describe('the mounted files of a stack', () => {
       const { source } = sim;
       const read = source.blob.bind(source);
       if (when !== 'at once') {
-        const progress = {
-          onStepStart: (_phase: string, _target: string, step: string) => {
-            if (step === 'build-images') source.blob = () => Promise.reject(new Error('the disk is gone'));
-          },
-        };
-        sim.world.failNext('build');
-        expect(codes(await sim.apply({ progress }))).toHaveLength(1);
+        failBuild(() => {
+          source.blob = () => Promise.reject(new Error('the disk is gone'));
+        });
+        expect(codes(await sim.apply())).toHaveLength(1);
         expect(conf()).toBe('2');
         source.blob = read;
         sim.crash();

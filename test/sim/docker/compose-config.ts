@@ -110,7 +110,7 @@ export function resolveProject(input: ProjectInput): string {
     const isActive =
       profiles.length === 0 ||
       profiles.some((profile) => input.profiles.includes(profile) || input.profiles.includes('*'));
-    if (isActive) services[name] = finishService(everyService[name], name);
+    if (isActive) services[name] = finishService(everyService[name], name, input.directory);
   }
   if (!input.skipConsistency)
     for (const [name, service] of Object.entries(services)) checkService(service, name, services, merged);
@@ -296,8 +296,7 @@ function normalizeService(raw: Tree, input: ProjectInput): Tree {
     const build = typeof service['build'] === 'string' ? { context: service['build'] } : service['build'];
     service['build'] = {
       ...build,
-      context: absolute(build.context ?? '.', input.directory),
-      dockerfile: build.dockerfile ?? 'Dockerfile',
+      ...(build.context === undefined ? {} : { context: absolute(build.context, input.directory) }),
       ...(build.args === undefined ? {} : { args: sorted(asMap(build.args)) }),
       ...(build.labels === undefined ? {} : { labels: sorted(asMap(build.labels)) }),
     };
@@ -412,7 +411,7 @@ function mergeService(base: Tree, override: Tree): Tree {
   return merged;
 }
 
-function finishService(service: Tree, name: string): Tree {
+function finishService(service: Tree, name: string, directory: string): Tree {
   const shared: Tree = {};
   for (const key of ['network_mode', 'ipc', 'pid']) {
     const parent = /^service:(.+)$/.exec(String(service[key] ?? ''))?.[1];
@@ -425,6 +424,7 @@ function finishService(service: Tree, name: string): Tree {
   const dependsOn = sorted({ ...shared, ...(service['depends_on'] ?? {}) });
   const filled: Tree = {
     ...service,
+    ...(service['build'] ? { build: { context: directory, dockerfile: 'Dockerfile', ...service['build'] } } : {}),
     command: service['command'] ?? null,
     entrypoint: service['entrypoint'] ?? null,
     ...(Object.keys(dependsOn).length === 0 ? {} : { depends_on: dependsOn }),

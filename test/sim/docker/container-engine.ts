@@ -1,6 +1,5 @@
 // Implements the ContainerEngine port on a SimWorld, which records every call and can inject a fault or crash into it.
 
-import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { toAbortFault } from '../../../src/adapters/docker/api/client.ts';
 import { composeLabel, toObservedVolume } from '../../../src/adapters/docker/api/objects.ts';
@@ -14,7 +13,7 @@ import { readScript } from './behaviour.ts';
 import { getServiceImage, invalidProjectFault, readEnvFile, resolveProject } from './compose-config.ts';
 import { simulateDown, simulateStop, simulateUp } from './compose-up.ts';
 import { isAlive, type SimContainer, type SimEvent } from './engine-state.ts';
-import { pullSimImage, readSimDigest, removeSimImage } from './images.ts';
+import { buildSimImage, pullSimImage, readSimDigest, removeSimImage, type SimBuild } from './images.ts';
 import { CrashError, type SimWorld } from './world.ts';
 
 function listImages(engine: SimWorld['engine']): readonly ObservedImage[] {
@@ -350,15 +349,14 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
         },
         () => {
           const model = toJs(parseRawJson(input.model.text)) as {
-            services?: Record<string, { build?: { labels?: Record<string, string> } }>;
+            services?: Record<string, { build?: SimBuild }>;
           };
           for (const name of input.services) {
             const service = model.services?.[name];
             if (service === undefined) throw new Fault('BUILD_FAILED', `no such service: ${name}`);
             if (service.build === undefined) continue;
             const reference = getServiceImage(input.project, name, service);
-            const content = createHash('sha256').update(JSON.stringify(service.build)).digest('hex');
-            world.addImage(reference, { version: content, labels: service.build.labels ?? {} });
+            buildSimImage(world, reference, service.build);
             input.note?.(`${name} Built`);
           }
         },
@@ -369,6 +367,11 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
     readRegistryDigest: (image, signal) =>
       call({ method: 'readRegistryDigest', mutating: false, target: image, signal }, () => readSimDigest(world, image)),
     listImageVolumes: () => Promise.reject(new Fault('ENGINE_REFUSED', 'the simulator knows no image volumes')),
+    digestImageContent: (id, signal) =>
+      call({ method: 'digestImageContent', mutating: false, target: id, signal }, () => {
+        const found = engine.images.has(id) ? id : engine.imageId(id);
+        return found === null ? null : (world.builtContents.get(found) ?? found);
+      }),
     tagImage: (id, reference, signal) =>
       call({ method: 'tagImage', mutating: true, target: reference, signal }, () => {
         const image = engine.images.get(id);

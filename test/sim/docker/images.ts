@@ -1,4 +1,6 @@
-// The simulated registry, and the removal of images.
+// The simulated registry and builder, and the removal of images.
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join, relative, resolve } from 'node:path';
 import { Fault } from '../../../src/core/fault.ts';
 import { getRepository } from '../../../src/core/images/pins.ts';
 import { computeSimImageId, type SimWorld } from './world.ts';
@@ -24,6 +26,35 @@ export function pullSimImage(world: SimWorld, image: string): void {
   if (engine.imageId(image) === id) return;
   const digests = [`${getRepository(image)}@${toDigest(world, id)}`];
   engine.addImage({ labels: {}, behaviour: null, ...engine.images.get(id), id, digests }, tagged ? image : null);
+}
+
+export interface SimBuild {
+  readonly context: string;
+  readonly dockerfile?: string;
+  readonly args?: Record<string, string>;
+  readonly labels?: Record<string, string>;
+}
+
+/** An image contains its instructions, the images that they name, and the whole context unless nothing is copied. */
+export function buildSimImage(
+  world: SimWorld,
+  reference: string,
+  { context, dockerfile, args, labels }: SimBuild,
+): void {
+  const path = resolve(context, dockerfile ?? 'Dockerfile');
+  const instructions = existsSync(path) ? readFileSync(path, 'utf8').replace(/^#.*\n/gm, '') : 'COPY . /';
+  const bases = [...instructions.matchAll(/^FROM (\S+)/gm)].map(([, base = '']) =>
+    world.builtContents.get(world.engine.imageId(base) ?? ''),
+  );
+  const isCopied = instructions.includes('COPY') && existsSync(context);
+  const files = (isCopied ? readdirSync(context, { recursive: true, withFileTypes: true }) : [])
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort()
+    .map((file) => [relative(context, file), readFileSync(file, 'utf8')]);
+  const content = JSON.stringify([instructions, bases, files, args]);
+  const version = JSON.stringify([content, labels]);
+  world.builtContents.set(world.addImage(reference, { version, labels: labels ?? {} }), content);
 }
 
 export function removeSimImage({ engine }: SimWorld, id: string): boolean {

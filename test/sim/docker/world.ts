@@ -80,6 +80,9 @@ export class SimWorld {
   #allCalls = 0;
   #mutatingCalls = 0;
 
+  /** By the ID of a built image, what it contains apart from its labels. */
+  readonly builtContents = new Map<string, string>();
+
   constructor(options: SimOptions) {
     this.clock = options.clock;
     this.engine = new SimEngine(options.clock, options.seed ?? 'world');

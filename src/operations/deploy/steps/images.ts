@@ -3,10 +3,11 @@
 import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
-import { recordBuiltImages } from '../../images/built-images.ts';
+import { determineDeployOperation } from '../../hooks/due-phases.ts';
 import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
+import { buildServices, keepUnchangedBuilds, readRunningBuilds } from '../build.ts';
+import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
 
 const DEADLINE_MS = 30 * 60_000;
 
@@ -79,29 +80,32 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
     },
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
-      const { desired } = evaluated.resolved;
-      const { engine } = run.ctx.forStack(evaluated.stack).node;
+      const stackCtx = run.ctx.forStack(evaluated.stack);
       const release = await run.worker?.acquire(ctx.signal);
       try {
-        ctx.note(`building ${needs.build.map(({ image }) => image).join(', ')}`);
-        await engine.build({
-          project: desired.project,
-          projectDir: desired.projectDir,
-          model: await (evaluated.resolved.unpinned ?? evaluated.resolved).model(ctx.signal),
-          services: needs.build.map((service) => service.name),
-          signal: ctx.signal,
-          note: (line) => ctx.note(line),
-        });
-        const index = await run.ctx.forStack(evaluated.stack).observer.observe('known');
-        recordBuiltImages(
-          run.deps,
-          payload.stack,
-          needs.build.map(({ image }) => image),
-          index,
-        );
+        const before = await readRunningBuilds(stackCtx, evaluated, needs.build, ctx.signal);
+        await buildServices(stackCtx, evaluated, needs.build, ctx);
+        const kept = await keepUnchangedBuilds(stackCtx, payload.stack, before, ctx.signal);
+        if (kept.length === 0) return;
+        ctx.note(`keeping ${kept.join(', ')}: the new build is identical`);
+        const reduced = await stackCtx.evaluator.keepBuilds(evaluated, kept, ctx.signal);
+        reduceDeploy(run, ctx, reduced);
+        // A kept image that the engine has deleted is built once more if a new container needs it.
+        const { build } = run.ctx.runtimeFor(reduced.stack).listRequiredImages(reduced, new Set());
+        if (build.length > 0) await buildServices(stackCtx, reduced, build, ctx);
       } finally {
         release?.();
       }
     },
   };
+}
+
+/** The attempt was stored for the planned changes. If none of them is left, the deploy is no update and runs no hooks. */
+function reduceDeploy(run: DeployRun, ctx: StepContext, evaluated: EvaluatedStack): void {
+  const { store } = run.deps;
+  setEvaluation(run, ctx, evaluated);
+  const attempt = store.attempt(evaluated.name);
+  if (!attempt) return;
+  const operation = attempt.operation === 'update' ? { operation: determineDeployOperation(evaluated, attempt) } : {};
+  store.putAttempt({ ...attempt, ...operation, digest: evaluated.resolved.desired.digest });
 }

@@ -9,6 +9,7 @@ import type { OperationContext } from '../../context.ts';
 import { assertUnblocked } from '../../guards/find-blocker.ts';
 import { findConflictFault } from '../../mounted-files/conflicts.ts';
 import { areWritableFilesRecorded, recordWritableFiles } from '../../mounted-files/ownership.ts';
+import { planRetention } from '../../mounted-files/retention.ts';
 import { areFilesWritten, describeFiles, getSavedDir } from '../../mounted-files/tracked-files.ts';
 import { listWritablePaths } from '../../mounted-files/writable-paths.ts';
 import { openOverlayRoot } from '../../overlay/tracked-files.ts';
@@ -34,7 +35,9 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const edited = evaluated.diff.changes.some((change) => change.cause === 'file-edited');
       // A fresh check follows the write, and leaves any new edit to the next reconcile.
       const folderExists = await deps.files.exists(evaluated.resolved.desired.projectDir);
-      const isRecorded = areFilesWritten(deps, evaluated.stack) && areWritableFilesRecorded(deps, evaluated);
+      const { kept, emptied } = planRetention(deps, evaluated, true);
+      const isRecorded =
+        areFilesWritten(deps, evaluated.stack, { ...kept, ...emptied }) && areWritableFilesRecorded(deps, evaluated);
       const isOverlayWritten = openOverlayRoot(deps, evaluated.name)?.isWritten(evaluated) ?? true;
       const isDecrypted = await isPlaintextCurrent(deps, evaluated.resolved.desired);
       return { satisfied: isRecorded && isDecrypted && isOverlayWritten && folderExists && (ctx.fresh || !edited) };
@@ -47,7 +50,7 @@ export function materialize(run: DeployRun): Step<DeployTarget> {
       const conflict = await findConflictFault(deps, evaluated);
       if (conflict) throw conflict;
       await recordPreexistingFiles(stackCtx, evaluated);
-      await writeFiles(stackCtx, evaluated, ctx.signal);
+      await writeFiles(stackCtx, evaluated, { signal: ctx.signal, hasOldContainers: true });
     },
   };
 }
@@ -97,37 +100,59 @@ export async function rewriteAppliedFiles(
   const written = Object.entries(store.written(name)).filter(([path]) => wanted.has(path) || !found.has(path));
   store.putWritten(name, Object.fromEntries(written));
   const conflicts: string[] = [];
-  await writeFiles(run.ctx.forStack(stack), evaluated, undefined, (_path, detail) => conflicts.push(detail));
+  await writeFiles(run.ctx.forStack(stack), evaluated, { onConflict: (_path, detail) => conflicts.push(detail) });
   state.stack.preexistingFiles.delete(name);
   return conflicts;
+}
+
+/** Removes what was kept for the containers that the deploy has replaced. */
+export async function removeRetainedFiles(
+  ctx: OperationContext,
+  evaluated: EvaluatedStack,
+  signal: AbortSignal,
+): Promise<void> {
+  // The revision's own files are written already, so whatever is in their way now came later and fails no deploy.
+  if (!areFilesWritten(ctx.deps, evaluated.stack)) await writeFiles(ctx, evaluated, { signal, onConflict: () => {} });
+}
+
+interface WriteOptions {
+  readonly signal?: AbortSignal;
+  readonly onConflict?: (path: string, detail: string) => void;
+  /** Whether containers of another revision run until the deploy replaces them. */
+  readonly hasOldContainers?: boolean;
 }
 
 async function writeFiles(
   { deps, evaluator }: OperationContext,
   evaluated: EvaluatedStack,
-  signal?: AbortSignal,
-  onConflict?: (path: string, detail: string) => void,
+  { signal, onConflict, hasOldContainers = false }: WriteOptions,
 ): Promise<void> {
   const { files, store, state, settings, source } = deps;
   const { name } = evaluated;
-  // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
-  const edits = await evaluator.listEditedFiles(evaluated);
-  if (edits.length > 0) state.stack.editedFiles.put(name, edits);
+  const { kept, emptied, folders, lost } = planRetention(deps, evaluated, hasOldContainers);
   const input = await describeFiles(deps, evaluated);
-  const writable = await listWritablePaths(evaluated, input.directory, signal);
-  store.putWritten(name, recordIntent(input.before, input.files));
+  // Store the edits before repairing the files, so that the affected containers are recreated even after a crash.
+  const edits = [...(await evaluator.listEditedFiles(evaluated)), ...lost.map((path) => join(input.directory, path))];
+  if (edits.length > 0) state.stack.editedFiles.put(name, edits);
+  const before = Object.fromEntries(Object.entries(input.before).filter(([path]) => !Object.hasOwn(kept, path)));
+  const writable = [
+    ...(await listWritablePaths(evaluated, input.directory, signal)),
+    ...folders.map((path) => ({ path, user: null, createsFolder: false })),
+  ];
+  store.putWritten(name, { ...recordIntent(before, input.files), ...kept });
   const written = await withBlobReader(source, (reader) =>
     files.materialize({
       ...input,
       ...reader,
+      before,
       writable,
       saveTo: getSavedDir(settings.stateDir, name),
-      onPartialWrite: (placed) => store.putWritten(name, placed),
+      onPartialWrite: (placed) => store.putWritten(name, { ...placed, ...kept }),
       ...(onConflict ? { onConflict } : {}),
       ...(signal ? { signal } : {}),
     }),
   );
-  store.putWritten(name, written);
+  store.putWritten(name, { ...written, ...kept, ...emptied });
   await recordWritableFiles(deps, evaluated);
   await writePlaintext(deps, evaluated.resolved.desired);
   await openOverlayRoot(deps, name)?.write(evaluated, signal, onConflict);

@@ -15,6 +15,7 @@ import { listAnonymousVolumes } from '../../reconcile/node-data.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
 import { type DeployRun, type DeployTarget, getEvaluation } from '../deploy-run.ts';
 import { deleteOutdatedRollback, finishImageRollback } from '../rollback.ts';
+import { removeRetainedFiles } from './materialize.ts';
 import { settledKey } from './settle.ts';
 
 export function buildAppliedRecord(
@@ -73,8 +74,11 @@ export function record(run: DeployRun): Step<DeployTarget> {
       }
       const health = ctx.cache.get(settledKey.at(payload.stack)) ?? evaluated.health;
       const runtime = run.ctx.runtimeFor(evaluated.stack);
-      if (runtime.usesProjectFolder)
-        await recordWritableFiles(run.ctx.forStack(evaluated.stack).deps, evaluated, { deployed: true });
+      if (runtime.usesProjectFolder) {
+        const stackCtx = run.ctx.forStack(evaluated.stack);
+        await removeRetainedFiles(stackCtx, evaluated, ctx.signal);
+        await recordWritableFiles(stackCtx.deps, evaluated, { deployed: true });
+      }
       await runtime.finishDeploy(evaluated, ctx);
       for (const message of evaluated.resolved.desired.secretWarnings ?? []) {
         if (before?.desired.digest === evaluated.resolved.desired.digest) break;

@@ -36,6 +36,8 @@ export interface StagedInputs {
   /** The values for `--profile`. */
   readonly profiles: readonly string[];
   readonly unsetMounts: readonly UnsetMount[];
+  /** The variables of the top-level project. */
+  readonly lookup: Lookup;
   /** All env files of each Swarm service that has one which Compose must be told to read literally. */
   readonly literalEnvFiles: ReadonlyMap<string, readonly FileReference[]>;
   /** The content of the files that were found. Undefined if Compose also reads remote ones. */
@@ -157,6 +159,7 @@ class InputWalker {
       envFiles: envFiles?.map(({ path, copyTo }) => copyTo ?? path),
       profiles: added.length > 0 ? profiles : (layout?.profiles ?? []),
       unsetMounts: this.#unsetMounts,
+      lookup,
       literalEnvFiles: this.#literalEnvFiles,
       sourceTexts: this.#hasRemoteFiles ? undefined : this.#texts,
       services: this.#services,

@@ -26,7 +26,7 @@ export class TrackedFiles {
   readonly #byPath: ReadonlyMap<string, TreeEntry>;
   #byOid: ReadonlyMap<string, readonly TreeEntry[]> | undefined;
 
-  constructor(source: Source, stack: LoadedStack) {
+  constructor(source: Source, stack: Pick<LoadedStack, 'files' | 'unusable'>) {
     this.#source = source;
     this.#files = stack.files;
     this.#byPath = new Map(stack.files.map((entry) => [entry.path, entry]));

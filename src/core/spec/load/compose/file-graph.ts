@@ -288,7 +288,7 @@ export class ComposeGraph {
     // With an overlay, the resolver looks for a mount source beside the old checkout.
     const isMount = ['bind', 'config', 'secret'].includes(kind);
     const mayBeBesideOverlay = isMount && this.#files.hasOverlay;
-    if (!isLegal && !mayBeBesideOverlay && !this.#isPastVariable)
+    if (!isLegal && !reference.isOptional && !mayBeBesideOverlay && !this.#isPastVariable)
       this.#error(
         'PATH_OUTSIDE',
         place,

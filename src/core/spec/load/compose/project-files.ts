@@ -103,8 +103,10 @@ export class ProjectFiles {
       pending = [];
       for (const { link, target } of inspected.targets) {
         links.push({ link, target });
-        if (!isWithin(target, folder) && !this.#added.has(target) && this.add(target, wholeFile(link)))
-          pending.push(target);
+        // The target may lie behind a linked folder, which has to be written too.
+        const known = this.#added.size;
+        yield* this.addThroughLinks(target, wholeFile(link));
+        if (this.#added.size > known) pending.push(...[...this.#added.keys()].slice(known));
       }
     }
     const omitted = new Set(unusable.map(({ path }) => path));

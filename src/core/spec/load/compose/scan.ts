@@ -20,6 +20,8 @@ export interface Reference {
   /** For `include`, all of its files as written. */
   readonly files?: readonly string[];
   readonly projectDirectory?: string;
+  /** The path is a guess, or may be the host's, so it is no error if it leaves the repository. */
+  readonly isOptional?: true;
 }
 
 export interface Extension {
@@ -90,6 +92,10 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
     scanEnvironment(service.environment, servicePath('environment'));
     const secretFile = asMap(service.credential_spec).file;
     add('config', secretFile, servicePath('credential_spec', 'file'));
+    for (const [index, option] of asList(service.security_opt).entries()) {
+      const profile = isText(option) ? /^seccomp[=:](.*\/.*)/.exec(option)?.[1] : undefined;
+      add('config', profile, servicePath('security_opt', index), { isOptional: true });
+    }
     scanBuild(build, servicePath('build'));
     const settings = service['x-windlass'];
     if (settings !== undefined) {
@@ -123,11 +129,14 @@ export function scanCompose(parsed: Parsed, only: string | null = null): Compose
 
   const scanBuild = (build: unknown, path: Path): void => {
     const context = isText(build) ? build : asMap(build).context;
-    if (isText(context) && !isRemote(context)) {
-      add('build', context, isText(build) ? path : [...path, 'context']);
-      const dockerfile = asMap(build).dockerfile;
-      if (isText(dockerfile) && !dockerfile.startsWith('/'))
-        add('build', `${context}/${dockerfile}`, [...path, 'dockerfile']);
+    const isLocal = isText(context) && !isRemote(context);
+    if (isLocal) add('build', context, isText(build) ? path : [...path, 'context']);
+    const dockerfile = asMap(build).dockerfile;
+    if (isText(dockerfile) && !dockerfile.startsWith('/') && (isLocal || context === undefined)) {
+      // Without a context here, another file may set one.
+      const file = `${context ?? '.'}/${dockerfile}`;
+      add('build', file, [...path, 'dockerfile'], isLocal ? {} : { isOptional: true });
+      add('build', `${file}.dockerignore`, [...path, 'dockerfile'], { isOptional: true });
     }
     const additional = asMap(build).additional_contexts;
     const contexts = Array.isArray(additional)

@@ -1,0 +1,147 @@
+// The resolve stage that digests the inputs which a model only names: builds, the files behind mounted links, and
+// seccomp profiles.
+import { posix } from 'node:path';
+import { ignoreCodes } from '../../../core/fault.ts';
+import type { SecretRef } from '../../../core/render/app/render-app.ts';
+import { digestContent, digestParts, listFileMounts } from '../../../core/render/content-digests.ts';
+import type { Lookup } from '../../../core/render/interpolation.ts';
+import type { ComposeJson, InputDigests, ProjectContext } from '../../../core/render/project-context.ts';
+import { findTokens } from '../../../core/render/secrets/token.ts';
+import { type DigestAlias, getBuildScope, resolveAlias } from '../../../core/state/digest-alias.ts';
+import { addGenerationCopies } from '../../../state/data-generations.ts';
+import { TrackedFiles } from '../inputs/tracked-files.ts';
+import { isOnOwnNode, type Resolution } from '../resolution.ts';
+import { fingerprintSecrets } from '../secrets.ts';
+import { type DigestSecrets, digestBuilds } from './build-digests.ts';
+import { RevisionFiles } from './revision-files.ts';
+
+interface Variables {
+  readonly secrets: readonly SecretRef[];
+  readonly lookup: Lookup;
+}
+
+/** The digests of one revision before any alias applies, and for each what earlier releases computed instead. */
+interface Digested {
+  readonly inputs: InputDigests;
+  readonly changes: readonly DigestAlias[];
+}
+
+const getMountScope = (source: string): string => `mount ${source}`;
+const getServiceScope = (name: string): string => `service ${name}`;
+
+export async function digestInputs(
+  resolution: Resolution,
+  context: ProjectContext,
+  text: string,
+  variables: Variables,
+): Promise<InputDigests> {
+  const model: ComposeJson = JSON.parse(text);
+  const digestSecrets: DigestSecrets = (build) => digestBuildSecrets(resolution, context, model, build, variables);
+  const digest = (files: RevisionFiles): Promise<Digested> => digestRevision(files, model, digestSecrets);
+  const { inputs, changes } = await digest(new RevisionFiles(context, resolution.tracked));
+  if (changes.length > 0) await keepFormerDigests(resolution, context, digest);
+  const aliases = resolution.deps.state.stack.digestAliases.get(resolution.stack.name) ?? [];
+  const withAliases = <Input extends { readonly digest: string }>(
+    byKey: ReadonlyMap<string, Input>,
+    getScope: (key: string, input: Input) => string,
+  ): ReadonlyMap<string, Input> =>
+    new Map(
+      [...byKey].map(([key, input]) => [
+        key,
+        { ...input, digest: resolveAlias(aliases, getScope(key, input), input.digest) },
+      ]),
+    );
+  return {
+    links: withAliases(inputs.links, getMountScope),
+    services: withAliases(inputs.services, getServiceScope),
+    builds: withAliases(inputs.builds, (_name, { image }) => getBuildScope(image)),
+  };
+}
+
+async function digestRevision(
+  files: RevisionFiles,
+  model: ComposeJson,
+  digestSecrets: DigestSecrets,
+): Promise<Digested> {
+  const { context } = files;
+  const links = new Map<string, { path: string; digest: string }>();
+  const services = new Map<string, { digest: string }>();
+  for (const [name, service] of Object.entries<ComposeJson>(model.services)) {
+    // What a container takes over once, when it is created.
+    const fixed: string[] = [];
+    const isRecreated = (context.extensions[name]?.onFileChange?.kind ?? 'recreate') === 'recreate';
+    for (const source of listFileMounts(model, name)) {
+      const path = await files.locate(source);
+      if (path === source) continue;
+      links.set(source, { path, digest: digestParts(path, digestContent(context, path) ?? '') });
+      // A signal does not mount the link's new target.
+      if (!isRecreated) fixed.push(path);
+    }
+    for (const option of service.security_opt ?? []) {
+      const profile = /^seccomp[=:](.+)/.exec(option)?.[1];
+      const content = profile && (await files.digest(posix.resolve(context.projectDir, profile)));
+      if (content) fixed.push(content);
+    }
+    if (fixed.length > 0) services.set(name, { digest: digestParts(...fixed) });
+  }
+  const builds = await digestBuilds(files, model, digestSecrets);
+  const changes = [
+    ...[...links].map(([source, { digest }]) => ({
+      scope: getMountScope(source),
+      digest,
+      alias: digestContent(context, source) ?? '',
+    })),
+    ...[...services].map(([name, { digest }]) => ({ scope: getServiceScope(name), digest, alias: '' })),
+    ...[...builds.values()].map(({ image, digest, former }) => ({
+      scope: getBuildScope(image),
+      digest,
+      alias: former,
+    })),
+  ];
+  return { inputs: { links, services, builds }, changes: changes.filter(({ digest, alias }) => digest !== alias) };
+}
+
+/**
+ * On the first resolve after an upgrade, lets the inputs that the earlier release last saw keep its digests. They are
+ * read from that release's commits, so that a commit which arrives with the upgrade is still a change.
+ */
+async function keepFormerDigests(
+  { deps, stack, variant, snapshot }: Resolution,
+  context: ProjectContext,
+  digest: (files: RevisionFiles) => Promise<Digested>,
+): Promise<void> {
+  const { store, state, source } = deps;
+  if (state.stack.resolveMetadata.get(stack.name)?.hasInputDigests || !isOnOwnNode(deps, stack.name)) return;
+  const revisions = new Set([store.resolved(stack.name)?.revision, store.applied(stack.name)?.revision]);
+  const aliases = new Map<string, DigestAlias>();
+  const add = (entry: DigestAlias) => aliases.set(`${entry.scope} ${entry.digest}`, entry);
+  for (const revision of revisions) {
+    if (revision === undefined) continue;
+    const listing = (await source.list(revision).catch(ignoreCodes('GIT_OBJECT_MISSING'))) ?? snapshot.listing;
+    const unusable = new Set(stack.unusable?.map(({ path }) => path));
+    const files = listing.entries.filter(({ path }) => !unusable.has(path));
+    const before = { ...context, files: addGenerationCopies(files, variant.generation ?? null) };
+    (await digest(new RevisionFiles(before, new TrackedFiles(source, { files })))).changes.forEach(add);
+  }
+  if (aliases.size === 0) return;
+  state.stack.digestAliases.get(stack.name)?.forEach(add);
+  state.stack.digestAliases.put(stack.name, [...aliases.values()]);
+}
+
+/** Secrets that Windlass mints count by their reference, so that the digest is known before they exist. */
+async function digestBuildSecrets(
+  { deps, snapshot, secretUse }: Resolution,
+  { salt }: ProjectContext,
+  model: ComposeJson,
+  build: ComposeJson,
+  { secrets, lookup }: Variables,
+): Promise<string | null> {
+  const names: string[] = (build.secrets ?? []).flatMap(
+    ({ source }: ComposeJson) => model.secrets?.[source]?.environment ?? [],
+  );
+  const values = names.map((name) => lookup(name) ?? null);
+  const refs = secretUse === 'closed' ? [] : findTokens(JSON.stringify([build, values]));
+  const supplied = secrets.filter(({ ref, policy }) => policy === null && refs.includes(ref));
+  if (values.length + supplied.length === 0) return null;
+  return digestParts(salt, JSON.stringify([values, await fingerprintSecrets(deps, snapshot.listing, supplied, salt)]));
+}
