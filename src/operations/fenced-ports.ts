@@ -16,6 +16,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'observeImages',
         'listImageVolumes',
         'readSettings',
+        'readFile',
         'events',
         'resolve',
         'logs',

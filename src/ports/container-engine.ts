@@ -94,6 +94,8 @@ export interface ContainerEngine {
   observeProject(project: string, signal?: AbortSignal): Promise<readonly ObservedContainer[]>;
   /** Reads what a container was created with, including its secrets. Throws if it does not exist. */
   readSettings(id: string, signal?: AbortSignal): Promise<RunningSettings>;
+  /** Reads a text file of up to 4 MiB from a container, running or not. Null if there is no such file. */
+  readFile(id: string, path: string, signal?: AbortSignal): Promise<string | null>;
   observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;

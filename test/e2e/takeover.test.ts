@@ -6,7 +6,11 @@ import { afterAll, expect, it } from 'vitest';
 import { containersOf, docker, Fleet } from './fleet.ts';
 
 const NAME = `wlt-takeover-${process.pid}`;
-const SHELL = { PASSED: 'from-the $hell "one" \'two\' \\ #3\nfour', FALLBACK: 'from-the-shell-too' };
+const SHELL = {
+  PASSED: 'from-the $hell "one" \'two\' \\ #3\nfour',
+  FALLBACK: 'from-the-shell-too',
+  INLINE: 'from-the-shell-again',
+};
 const STACK = 'apiVersion: windlass/v1\nkind: Stack\nadopt: true\n';
 // `web` is recreated because of its tracked file, so none of its many settings may count as lost.
 const COMPOSE = `x-idle: &idle { image: "windlass-test/busybox:1", command: sleep 1d, stop_signal: SIGKILL }
@@ -38,8 +42,10 @@ services:
     network_mode: none
     volumes: ["./local.conf:/local.conf:ro"]
     secrets: [token]
+  injected: { <<: *idle, network_mode: none, configs: [inline] }
   sidecar: { <<: *idle, network_mode: "service:kept" }
 volumes: { data: }
+configs: { inline: { content: "key=\${INLINE:-none}" } }
 secrets: { token: { file: ./token } }
 `;
 
@@ -74,7 +80,9 @@ it('takes a project over exactly as it runs', { timeout: 180_000 }, async () => 
   const before = containersOf(NAME);
   const listLosses = async () => /loses (.*)/.exec((await windlass('plan')).out)?.[1];
 
-  expect(await listLosses()).toBe('environment.FALLBACK of web, environment.PASSED of web, labels.extra of web');
+  expect(await listLosses()).toBe(
+    'configs./inline of injected, environment.FALLBACK of web, environment.PASSED of web, labels.extra of web',
+  );
   expect([(await windlass('apply', '--yes')).code, containersOf(NAME)]).toEqual([1, before]);
 
   rmSync(join(folder, 'stack.env'));

@@ -1,6 +1,7 @@
-// Reads the settings of a container and of its image, in the terms of a Compose file.
+// Reads the settings of a container and of its image, in the terms of a Compose file, and the files copied into it.
 import { type ContainerSettings, parseVariables, type RunningSettings } from '../../core/takeover/settings.ts';
 import type { ApiClient } from './api/client.ts';
+import { unpackTar } from './helper/tar-format.ts';
 import { containerPath } from './state-reader.ts';
 
 type List = readonly string[] | null;
@@ -106,3 +107,17 @@ const toSettings = (config: ApiConfig): ContainerSettings => ({
   user: config.User,
   working_dir: config.WorkingDir,
 });
+
+const MAX_FILE_BYTES = 4 * 1024 * 1024;
+
+export async function readFile(
+  client: ApiClient,
+  id: string,
+  path: string,
+  signal?: AbortSignal,
+): Promise<string | null> {
+  const request = { method: 'GET', path: containerPath(id, '/archive'), query: { path } } as const;
+  const { status, body } = await client.send({ ...request, accept: [404], maxBytes: MAX_FILE_BYTES, signal });
+  const [entry] = status === 404 ? [] : unpackTar(body);
+  return entry?.kind === 'file' ? Buffer.from(entry.content).toString() : null;
+}

@@ -34,7 +34,7 @@ import { withEngine } from './api/with-engine.ts';
 import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
-import { readSettings } from './container-settings.ts';
+import { readFile, readSettings } from './container-settings.ts';
 import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
@@ -286,6 +286,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observe,
     observeProject,
     observeImages,
+    readFile: (id, path, signal) => readFile(client, id, path, signal),
     readSettings: (id, signal) => readSettings(client, id, signal),
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => resolveSlots.run(() => compose.resolve(input)),

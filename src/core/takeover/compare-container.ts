@@ -5,7 +5,13 @@ import type { ComposeJson } from '../render/project-context.ts';
 import { classifyValue } from '../render/secrets/private-values.ts';
 import type { DesiredService, Resources } from '../state/desired.ts';
 import type { ObservedContainer } from '../state/observed.ts';
-import { flattenSettings, ITEM_SEPARATOR, type RunningSettings, readServiceSettings } from './settings.ts';
+import {
+  flattenSettings,
+  ITEM_SEPARATOR,
+  listFileUses,
+  type RunningSettings,
+  readServiceSettings,
+} from './settings.ts';
 
 export interface Difference {
   /** With secrets masked. */
@@ -107,11 +113,10 @@ export function compareMounts(container: ObservedContainer, { model, service }: 
         source: type === 'bind' ? resolve(source) : (model.volumes?.[source]?.name ?? source),
         isReadOnly,
       });
-  for (const [kind, folder] of Object.entries({ configs: '/', secrets: '/run/secrets' }))
-    for (const { source, target = source } of definition[kind] ?? []) {
-      const file = model[kind]?.[source]?.file;
-      if (file) wanted.set(resolve(folder, target), { source: resolve(file), isReadOnly: true });
-    }
+  for (const { kind, source, target } of listFileUses(definition)) {
+    const file = model[kind]?.[source]?.file;
+    if (file) wanted.set(target, { source: resolve(file), isReadOnly: true });
+  }
   const inherits = Boolean(definition.volumes_from?.length || definition.use_api_socket);
   const running = new Map(
     container.mounts

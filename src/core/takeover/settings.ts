@@ -1,4 +1,5 @@
 // The settings of a container in the terms of a Compose file, so that a running one can be compared with its successor.
+import { resolve } from 'node:path';
 import type { ComposeJson } from '../render/project-context.ts';
 
 type Variables = Readonly<Record<string, string | null>>;
@@ -126,5 +127,26 @@ export const parseVariables = (entries: readonly string[]): Variables =>
     entries.map((entry) => {
       const index = entry.indexOf('=');
       return index < 0 ? [entry, null] : [entry.slice(0, index), entry.slice(index + 1)];
+    }),
+  );
+
+export interface FileUse {
+  readonly kind: 'configs' | 'secrets';
+  /** The name under the top-level key `kind`. */
+  readonly source: string;
+  /** The absolute path in the container. */
+  readonly target: string;
+}
+
+/** Lists the configs and secrets of a service, as it is written or resolved. */
+export const listFileUses = (service: ComposeJson): readonly FileUse[] =>
+  (['configs', 'secrets'] as const).flatMap((kind) =>
+    [service?.[kind] ?? []].flat().map((use: ComposeJson) => {
+      const source = String(use?.source ?? use);
+      return {
+        kind,
+        source,
+        target: resolve(kind === 'configs' ? '/' : '/run/secrets', String(use?.target ?? source)),
+      };
     }),
   );

@@ -127,6 +127,7 @@ function restrictScratchPorts({ files, engine }: Dependencies, signal: AbortSign
     observeImages: () => engine.observeImages(signal),
     // A comparison with the running values would confirm a guess.
     readSettings: () => Promise.reject(notPreviewed('it takes over running containers')),
+    readFile: () => Promise.reject(notPreviewed('it takes over running containers')),
     async resolve(input) {
       assertComposeConfined(input, findTree(input.directory));
       // The faster run needs more memory than the limits of a preview allow for.

@@ -18,6 +18,7 @@ import { findLocalData } from '../overlay/local-data.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import { getDecryptedDir } from '../sops/plaintext.ts';
 import { getStacksDir, getTreeDir, pathWithin } from '../stack-paths.ts';
+import { listChangedInjectedFiles } from './injected-files.ts';
 
 export interface ComparedChange {
   /** With the fields that differ. */
@@ -82,6 +83,11 @@ async function listDifferences(
       loss: (await isMountLost(deps, evaluated, container, mount)) ? path : null,
     });
   }
+  for (const { path, hadContent } of await listChangedInjectedFiles(deps, resolved, container))
+    differences.push({
+      field: { path, before: hadContent ? '(secret)' : null, after: '(other content)' },
+      loss: hadContent ? path : null,
+    });
   return differences;
 }
 

@@ -10,6 +10,7 @@ import type { LoadedStack } from '../../core/spec/loaded.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
 import { getServiceKey, listStackServices } from '../../core/swarm/stack-objects.ts';
 import { inferValues } from '../../core/takeover/infer-values.ts';
+import { listFileUses } from '../../core/takeover/settings.ts';
 import {
   describeSwarmService,
   listTemplates,
@@ -41,6 +42,8 @@ export interface MissingValues {
 
 interface Workload {
   readonly service: string;
+  /** Absent for a Swarm service. */
+  readonly containerId?: string;
   readonly running: RunningService;
   readonly imageVariables: Readonly<Record<string, string | null>>;
 }
@@ -58,7 +61,7 @@ export async function findMissingValues(
   await requireOverlay(deps);
   const declaration = renderDeclaration(stack, snapshot);
   const resolution = new Resolution(deps, { stack, snapshot, variant: {}, secretUse: 'closed', signal: undefined });
-  const { services, serviceEnvFiles } = await stageInputs(resolution, declaration);
+  const { services, serviceEnvFiles, fileDefinitions } = await stageInputs(resolution, declaration);
 
   const opened = new Map<string, string>();
   for (const secret of declaration.secrets) {
@@ -68,6 +71,17 @@ export async function findMissingValues(
     for (const [ref, value] of result?.values ?? []) opened.set(ref, value);
   }
   const templates = workloads.flatMap(({ service, running }) => listTemplates(services.get(service) ?? [], running));
+  for (const { service, containerId } of workloads)
+    for (const { kind, source, target } of (services.get(service) ?? []).flatMap(({ fields }) =>
+      listFileUses(fields),
+    )) {
+      const definition = fileDefinitions.get(`${kind}.${source}`);
+      const { content, environment: variable } = definition?.fields ?? {};
+      const text = typeof variable === 'string' ? `\${${variable}}` : content;
+      if (!definition || typeof text !== 'string' || containerId === undefined) continue;
+      const running = await deps.engine.readFile(containerId, target);
+      if (running) templates.push({ text, lookup: definition.lookup, candidates: [running] });
+    }
   const variables = inferValues(templates, opened);
   const secrets = new Map<SecretRef, string>();
   for (const secret of declaration.secrets) {
@@ -113,7 +127,12 @@ async function readWorkloads({ engine }: Dependencies, stack: LoadedStack, index
     const binds = mounts
       .filter(({ kind, source }) => kind === 'bind' && !isWithin(source, workingDir))
       .map(({ source, destination }) => ({ source, target: destination }));
-    return { service, running: { ...container, container_name: name, binds }, imageVariables: image.environment ?? {} };
+    return {
+      service,
+      containerId: id,
+      running: { ...container, container_name: name, binds },
+      imageVariables: image.environment ?? {},
+    };
   });
   return Promise.all(workloads);
 }

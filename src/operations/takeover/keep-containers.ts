@@ -12,10 +12,11 @@ import { recordCreated } from '../../state/created-records.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { trackedBelow } from '../overlay/paths.ts';
 import type { Resolved } from '../resolve/resolved.ts';
+import { listChangedInjectedFiles } from './injected-files.ts';
 
 /** Records them as if Windlass had created them, so that they stay until their definition or a mounted file changes. */
 export async function recordUnchangedContainers(
-  { store, state, hostFiles }: Dependencies,
+  { store, state, hostFiles, engine }: Dependencies,
   stack: LoadedStack,
   resolved: Resolved,
   index: ObservedIndex,
@@ -41,8 +42,10 @@ export async function recordUnchangedContainers(
     const service = desired.services.find(({ name }) => name === container.service);
     if (!service || service.build || matchesDefinition({ created }, service, container)) return false;
     if (service.mounts.length === 0 && service.definition === null) return false;
-    for (const mount of service.mounts) if (!(await seesFile(container, mount))) return false;
-    return hasSameDefinition(parseRawJson(await resolved.modelText()), container, containers);
+    for (const mount of service.mounts)
+      if (mount.source.startsWith('/') && !(await seesFile(container, mount))) return false;
+    if (!hasSameDefinition(parseRawJson(await resolved.modelText()), container, containers)) return false;
+    return (await listChangedInjectedFiles({ engine }, resolved, container)).length === 0;
   }
 
   const records = containers.map(async (container) => {

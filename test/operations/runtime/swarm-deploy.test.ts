@@ -96,6 +96,17 @@ describe('ownership', () => {
     expect(shop.listCalls()).toEqual([]);
   });
 
+  it('refuses a takeover that would lose a variable', async () => {
+    shop.declare({ web: WEB }, 'adopt: true');
+    const { swarm } = (await shop.evaluate()).resolved.desired;
+    for (const { spec } of swarm!.networks) shop.swarm.createNetwork(spec);
+    shop.swarm.createService(swarm!.services[0]!.spec);
+    shop.edit('web', { Env: ['DB_PASSWORD=from-the-shell'] });
+    expect(await shop.sim.evaluate()).toMatchObject([
+      { fault: { code: 'DATA_NOT_ADOPTED' }, evaluated: { diff: { losses: ['environment.DB_PASSWORD of web'] } } },
+    ]);
+  });
+
   it('removes undeclared services and networks, and never touches a foreign service', async () => {
     const TaskTemplate = { ContainerSpec: { Image: WEB.image } };
     shop.swarm.createService({ Name: 'shop_other', Labels: { [NAMESPACE_LABEL]: 'else' }, TaskTemplate });

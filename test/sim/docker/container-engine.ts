@@ -199,6 +199,9 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
           ),
       ),
 
+    // The simulated containers have no files.
+    readFile: async () => null,
+
     readSettings: (id, signal) =>
       call({ method: 'observe', mutating: false, target: `settings of ${id}`, signal }, () => {
         const spec = engine.containers.get(id)?.spec;
