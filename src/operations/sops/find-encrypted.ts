@@ -1,8 +1,10 @@
 // Finds the encrypted files that a mount source exposes, in git or on the host.
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
+import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault } from '../../core/fault.ts';
 import { detectEncryption } from '../../core/spec/encrypted-file.ts';
+import { isInNodeOverlay } from '../overlay/paths.ts';
 import type { Resolution } from '../resolve/resolution.ts';
 import { filesToWrite, pathWithin } from '../stack-paths.ts';
 import type { EncryptedFile } from './decrypt.ts';
@@ -21,11 +23,19 @@ const MAX_LINK_HOPS = 40;
 const MAX_SEARCHED_ENTRIES = 1000;
 const MAX_SEARCHED_BYTES = 256 * 1024;
 
-export async function findEncrypted(resolution: Resolution, source: string): Promise<readonly MountedCiphertext[]> {
+/** Reads that are made together cost a node one round trip. */
+const NODE_CONCURRENCY = 100;
+
+/** `isData` marks a mount whose untracked files are never decrypted, because a container can write them. */
+export async function findEncrypted(
+  resolution: Resolution,
+  source: string,
+  isData = false,
+): Promise<readonly MountedCiphertext[]> {
   const path = pathWithin(resolution.treeDir, source);
   if (path !== null) return findInGit(resolution, path, 0);
   const isAllowed = resolution.deps.hostFiles.allowedDirectories.some((root) => pathWithin(root, source) !== null);
-  return isAllowed ? findOnHost(resolution, source) : [];
+  return isAllowed ? findOnHost(resolution, source, isData) : [];
 }
 
 async function findInGit(resolution: Resolution, path: string, hops: number): Promise<readonly MountedCiphertext[]> {
@@ -50,18 +60,21 @@ async function findInGit(resolution: Resolution, path: string, hops: number): Pr
   return found;
 }
 
-async function findOnHost(resolution: Resolution, source: string): Promise<MountedCiphertext[]> {
+async function findOnHost(resolution: Resolution, source: string, isData: boolean): Promise<MountedCiphertext[]> {
   const { hostFiles, store } = resolution.deps;
   const deployed = store.applied(resolution.stack.name)?.desired.decrypted ?? [];
   const found: MountedCiphertext[] = [];
-  for (const [subpath, executable] of await listHostFiles(resolution, source)) {
+  const isOnNode = isInNodeOverlay(hostFiles, source);
+  // The search would only lead to an error, and is not worth fetching a database from a node at every resolve.
+  const files = await listHostFiles(resolution, source, isOnNode && isData ? 1 : MAX_SEARCHED_ENTRIES);
+  await forEachConcurrently([...files], isOnNode ? NODE_CONCURRENCY : 1, async ([subpath, executable]) => {
     const name = join(source, subpath);
     try {
       const stat = await hostFiles.stat(name);
-      if (stat?.kind !== 'file') continue;
+      if (stat?.kind !== 'file') return;
       const bytes = await hostFiles.read(name, subpath === '' ? MAX_ENCRYPTED_BYTES : MAX_SEARCHED_BYTES);
       const encryption = detectEncryption(name, bytes);
-      if (encryption === null) continue;
+      if (encryption === null) return;
       resolution.fingerprints.set(name, stat.fingerprint);
       // The old checkout also holds copies of tracked files.
       const blobId = createHash('sha1').update(`blob ${bytes.length}\0`).update(bytes).digest('hex');
@@ -70,12 +83,16 @@ async function findOnHost(resolution: Resolution, source: string): Promise<Mount
     } catch (error) {
       if (!isInaccessible(error) || deployed.some((file) => file.source === name)) throw error;
     }
-  }
+  });
   return found.sort((a, b) => (a.subpath < b.subpath ? -1 : 1));
 }
 
 /** Subpath → whether it is executable. */
-async function listHostFiles({ deps, stack }: Resolution, source: string): Promise<ReadonlyMap<string, boolean>> {
+async function listHostFiles(
+  { deps, stack }: Resolution,
+  source: string,
+  maxEntries: number,
+): Promise<ReadonlyMap<string, boolean>> {
   const { hostFiles, store } = deps;
   const files = new Map<string, boolean>();
   const include = (path: string, executable: boolean): void => {
@@ -91,7 +108,7 @@ async function listHostFiles({ deps, stack }: Resolution, source: string): Promi
   try {
     for await (const { path, kind, mode } of hostFiles.walk(source)) {
       if (kind === 'file') files.set(path, (mode & 0o100) !== 0);
-      if (++visited === MAX_SEARCHED_ENTRIES) break;
+      if (++visited === maxEntries) break;
     }
   } catch (error) {
     if (!isInaccessible(error)) throw error;

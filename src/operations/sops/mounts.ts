@@ -99,11 +99,12 @@ class MountPlanner {
       const source = unescapeDollars(volume.source);
       const declaredTarget = unescapeDollars(volume.target);
       const deeperTargets = targets.filter((target) => target.length > normalize(volume.target).length);
-      for (const file of await findEncrypted(this.#resolution, source)) {
+      const isData = !volume.read_only && !this.#decrypts(service);
+      for (const file of await findEncrypted(this.#resolution, source, isData)) {
         const target = file.subpath === '' ? declaredTarget : join(declaredTarget, file.subpath);
         if (deeperTargets.some((deeper) => pathWithin(deeper, target) !== null) || !needsDecryption(file)) continue;
         // Otherwise a container could read any stack's secrets by copying their ciphertext into its data folder.
-        if (file.oid === null && file.subpath !== '' && !volume.read_only && !this.#decrypts(service))
+        if (file.oid === null && file.subpath !== '' && isData)
           this.#block(
             file,
             `is encrypted and is in a host folder that a container can write to`,

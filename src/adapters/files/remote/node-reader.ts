@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault } from '../../../core/fault.ts';
 import type { HelperResult } from '../../docker/helper/helper-containers.ts';
-import { unpackTar } from '../../docker/helper/tar-format.ts';
+import { type TarEntry, unpackTar } from '../../docker/helper/tar-format.ts';
 import { hashBlob, MAX_READ_BYTES } from '../file-fingerprint.ts';
 import type { EntryStats, HashBlob } from '../folder-view.ts';
 import { createBatch } from './batch.ts';
@@ -12,6 +12,11 @@ import { NODE_ROOT, type ReadSession } from './read-session.ts';
 export interface NodeStats extends EntryStats {
   /** Zero if the file system does not record it. */
   readonly birthtimeNs: bigint;
+}
+
+interface NodeFile {
+  readonly path: string;
+  readonly stats: EntryStats;
 }
 
 export type Lstat = (path: string) => Promise<NodeStats | null>;
@@ -58,26 +63,37 @@ export class NodeReader {
     stats.size > MAX_READ_BYTES || !(stats.isFile() || stats.isSymbolicLink()) ? null : this.#hash({ path, stats });
 
   /** A blob ID covers a header too, which no GNU program can add, so the content is fetched. */
-  readonly #hash = createBatch(async (files: readonly { readonly path: string; readonly stats: EntryStats }[]) => {
+  readonly #hash = createBatch(async (files: readonly NodeFile[]) => {
     const ids = new Map<string, string>();
-    let [paths, bytes]: [string[], bigint] = [[], 0n];
-    for (const [index, { path, stats }] of files.entries()) {
-      paths.push(path);
-      bytes += stats.size;
-      if (bytes < MAX_BATCH_BYTES && index < files.length - 1) continue;
-      for (const entry of await this.#fetch(paths))
-        ids.set(entry.path, hashBlob(entry.content.length, [entry.content]));
-      [paths, bytes] = [[], 0n];
-    }
+    for await (const { path, content } of this.#fetchInChunks(files))
+      ids.set(path, hashBlob(content.length, [content]));
     return files.map(({ path }) => ids.get(NODE_ROOT + path) ?? null);
   });
 
   /** Returns the content of the regular file that `stats` describes. The path must hold no link. */
   async read(path: string, stats: EntryStats): Promise<Uint8Array> {
-    const [entry] = await this.#fetch([path]);
-    if (entry?.kind !== 'file' || BigInt(entry.content.length) !== stats.size)
+    const content = await this.#read({ path, stats });
+    if (content === undefined || BigInt(content.length) !== stats.size)
       throw this.#createFault(`${path} changed while it was being read`);
-    return entry.content;
+    return content;
+  }
+
+  readonly #read = createBatch(async (files: readonly NodeFile[]) => {
+    const contents = new Map<string, Uint8Array>();
+    for await (const { path, kind, content } of this.#fetchInChunks(files))
+      if (kind === 'file') contents.set(path, content);
+    return files.map(({ path }) => contents.get(NODE_ROOT + path));
+  });
+
+  async *#fetchInChunks(files: readonly NodeFile[]): AsyncIterable<TarEntry> {
+    let [paths, bytes]: [string[], bigint] = [[], 0n];
+    for (const [index, { path, stats }] of files.entries()) {
+      paths.push(path);
+      bytes += stats.size;
+      if (bytes < MAX_BATCH_BYTES && index < files.length - 1) continue;
+      yield* await this.#fetch(paths);
+      [paths, bytes] = [[], 0n];
+    }
   }
 
   /**
