@@ -32,6 +32,8 @@ const INHERITED_VARIABLES = [
   'GPG_TTY',
   'GPG_AGENT_INFO',
   'PINENTRY_USER_DATA',
+  // Under sudo, git trusts the repositories of the user that this names.
+  'SUDO_UID',
   'GIT_CONFIG_GLOBAL',
   'GIT_CONFIG_SYSTEM',
   'GIT_CONFIG_NOSYSTEM',
