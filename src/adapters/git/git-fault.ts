@@ -40,7 +40,8 @@ const ERROR_RULES: readonly ErrorRule[] = [
   {
     pattern: /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|No .* host key is known/i,
     code: 'GIT_AUTH',
-    summary: "SSH host key verification failed; add the host key to the source's known hosts file",
+    summary:
+      "the SSH host key is unknown or has changed; verify the output of `ssh-keyscan HOST`, save it as a known hosts file, and set the source's `knownHostsFile` in windlass.yaml to that file (~/.ssh is not read)",
   },
   {
     pattern:

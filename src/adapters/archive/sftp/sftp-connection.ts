@@ -270,7 +270,7 @@ function asConnectFault(error: Error, address: string, unknownFingerprint: strin
   if (unknownFingerprint !== null)
     return new Fault(
       'ARCHIVE_DENIED',
-      `host key verification failed for ${address}: the server presented the unknown key ${unknownFingerprint}`,
+      `host key verification failed for ${address}: the server presented the unknown key ${unknownFingerprint}; once you have verified it, put it into the store's \`knownHostsFile\` or \`hostKey\``,
       {
         data: { fingerprint: unknownFingerprint },
       },

@@ -25,7 +25,7 @@ const MAX_LINE_CHARACTERS = 300;
 /** `output` is the standard error of an ssh that has exited. */
 export function explainSshExit(output: string, target: SshTarget): SshError {
   const { node, host, port, knownHostsFile, keyFile } = target;
-  const knownHosts = knownHostsFile ?? `~/.ssh/known_hosts or nodes.${node}.knownHostsFile`;
+  const knownHosts = `${knownHostsFile ?? '~/.ssh/known_hosts'} (or set nodes.${node}.knownHostsFile to another file)`;
   if (/REMOTE HOST IDENTIFICATION HAS CHANGED|REVOKED HOST KEY/.test(output))
     return new SshError(
       'host-key-changed',

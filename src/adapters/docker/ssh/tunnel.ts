@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BackgroundProcess, startBackgroundProcess } from '../../process/background.ts';
 import type { Run } from '../../process/run.ts';
+import { findKeyFileProblem } from '../../process/ssh-key.ts';
 import { chooseSocketPath, prepareSocketFolder, removeAbandonedFolders, removeSocketFolder } from './socket-folder.ts';
 import { buildSshArguments, buildSshEnvironment, type SshTarget } from './ssh-command.ts';
 import { explainRefusedForwarding, explainSshExit, SshError } from './ssh-errors.ts';
@@ -32,6 +33,9 @@ export class SshTunnel {
   async open(): Promise<void> {
     if (this.#ssh?.exit === null && existsSync(this.socketPath)) return;
     this.#ssh?.process.kill();
+    const { node, keyFile } = this.#target;
+    const problem = keyFile === undefined ? null : await findKeyFileProblem(keyFile);
+    if (problem !== null) throw new SshError('key-refused', `the key ${keyFile} (nodes.${node}.sshKeyFile) ${problem}`);
     this.#hasSetpriv ??= (await this.#tryCommand('setpriv', [...KILL_WITH_PARENT, 'true'])) === 0;
     this.#closed.signal.throwIfAborted();
     prepareSocketFolder(this.socketPath);

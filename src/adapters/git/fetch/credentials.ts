@@ -1,6 +1,7 @@
 // Reads the credentials of a private source from files, which can be rotated while the controller runs.
 import { open } from 'node:fs/promises';
 import { Fault } from '../../../core/fault.ts';
+import { findKeyFileProblem } from '../../process/ssh-key.ts';
 import type { Credentials } from '../git-command.ts';
 
 export interface SourceAccess extends Pick<Credentials, 'username' | 'sshKeyFile' | 'knownHostsFile'> {
@@ -18,6 +19,8 @@ const MAX_BYTES = 16 * 1024;
 export function createCredentialReader(access: SourceAccess, env: NodeJS.ProcessEnv): () => Promise<Credentials> {
   const { passwordFile, caFile: _ca, ...otherCredentials } = access;
   return async () => {
+    const problem = access.sshKeyFile === undefined ? null : await findKeyFileProblem(access.sshKeyFile);
+    if (problem !== null) throw new Fault('GIT_AUTH', `the source's \`sshKeyFile\` ${access.sshKeyFile} ${problem}`);
     const password = passwordFile === undefined ? env[PASSWORD_VARIABLE] : await readPasswordFile(passwordFile);
     return password ? { ...otherCredentials, password } : otherCredentials;
   };

@@ -111,3 +111,10 @@ describe('the password file', () => {
     expect((await catchFault(read(join(ctx.folder, 'folder')))).message).toMatch(/regular file/);
   });
 });
+
+it('refuses a missing SSH key, for which ssh would try other keys', async () => {
+  await expect(createCredentialReader({ sshKeyFile: join(ctx.folder, 'absent') }, {})()).rejects.toMatchObject({
+    code: 'GIT_AUTH',
+    message: expect.stringContaining('sshKeyFile'),
+  });
+});

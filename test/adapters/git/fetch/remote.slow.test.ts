@@ -210,7 +210,7 @@ eval "exec $last"
   );
 
   test.each([
-    ['Host key verification failed.', 'GIT_AUTH', 'known hosts'],
+    ['Host key verification failed.', 'GIT_AUTH', '`knownHostsFile`'],
     ['git@example.org: Permission denied (publickey).', 'GIT_AUTH', 'authentication'],
     ['ssh: connect to host example.org port 22: Connection refused', 'GIT_UNREACHABLE', 'Connection refused'],
     ['ssh: Could not resolve hostname example.org: Name or service not known', 'GIT_UNREACHABLE', 'resolve'],
