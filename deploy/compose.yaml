@@ -1,4 +1,5 @@
-# Runs the controller in a container. See docs/install.md.
+# Runs the controller in a container. Its variables are read from the .env file of the folder in which you run
+# `docker compose`, usually /etc/windlass. See docs/install.md.
 name: windlass
 
 services:

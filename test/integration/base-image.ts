@@ -1,7 +1,8 @@
-// Builds a base image for deploy/Dockerfile from this machine's Node.js, git and Docker client, without a registry.
+// Builds a base image for deploy/Dockerfile from this machine's Node.js, git, GNU programs and Docker client, without a registry.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { HELPER_PROGRAMS } from '../../src/adapters/docker/helper/image-archive.ts';
 
 const capture = (program: string, ...args: string[]): string =>
   execFileSync(program, args, { encoding: 'utf8' }).trim();
@@ -20,6 +21,8 @@ export function buildBaseImage(tag: string, context: string): void {
     '/usr/local/libexec/docker/cli-plugins/docker-compose': capture('docker', 'info', '--format', composePath),
     '/usr/bin/git': git,
     '/usr/bin/git-upload-pack': git,
+    '/bin/bash': capture('which', 'bash'),
+    ...Object.fromEntries(['ldd', ...HELPER_PROGRAMS].map((name) => [`/usr/bin/${name}`, capture('which', name)])),
   };
   for (const [target, source] of Object.entries(programs)) {
     copy(source, target);

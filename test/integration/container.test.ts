@@ -17,8 +17,7 @@ const stack = `${name}-app`;
 const image = `${name}:controller`;
 const baseImage = `${name}:base`;
 const socket = resolveEngineHost(process.env).url.replace('unix://', '');
-const env = {
-  ...process.env,
+const variables = {
   BASE_IMAGE: baseImage,
   DOCKER_CLI_IMAGE: baseImage,
   DOCKER_SOCKET: socket,
@@ -29,18 +28,20 @@ const env = {
 };
 let installed: InstalledPackage;
 
-const docker = (...args: string[]) => spawnSync('docker', args, { env, encoding: 'utf8' });
+const docker = (...args: string[]) => spawnSync('docker', args, { cwd: config, encoding: 'utf8' });
 const readGreeting = (): string => docker('exec', `${stack}-app-1`, 'cat', '/greeting').stdout;
 
-function compose(...args: string[]): void {
-  const result = docker('compose', '-p', name, '-f', join(installed.directory, 'deploy/compose.yaml'), ...args);
+/** As in the manual, no variable is exported: all come from the .env file beside windlass.yaml. */
+function compose(...args: string[]): string {
+  const result = docker('compose', '-p', name, ...args);
   expect(result.status, result.stdout + result.stderr).toBe(0);
+  return result.stdout;
 }
 
 function commitGreeting(greeting: string): void {
   writeFileSync(join(checkout, stack, 'greeting'), greeting);
   const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
-  execFileSync('git', ['-C', checkout, 'add', stack]);
+  execFileSync('git', ['-C', checkout, 'add', `${stack}/greeting`, `${stack}/compose.yaml`]);
   execFileSync('git', ['-C', checkout, ...identity, 'commit', '-qm', greeting]);
 }
 
@@ -51,21 +52,25 @@ beforeAll(async () => {
     image: 'windlass-test/busybox:1',
     command: 'sleep 3600',
     init: true,
-    volumes: ['./greeting:/greeting:ro'],
+    volumes: ['./greeting:/greeting:ro', './data:/folder', 'data:/volume'],
   };
-  writeFileSync(join(checkout, stack, 'compose.yaml'), JSON.stringify({ services: { app } }));
+  writeFileSync(join(checkout, stack, 'compose.yaml'), JSON.stringify({ services: { app }, volumes: { data: {} } }));
   commitGreeting('first');
+  mkdirSync(join(checkout, stack, 'data'));
+  writeFileSync(join(checkout, stack, 'data/row'), 'row');
   writeFileSync(
     join(config, 'windlass.yaml'),
     `apiVersion: windlass/v1\nkind: Controller\nsources: [{ url: ${checkout} }]\nreconcile: { settle: 1s }\n`,
   );
   installed = await installPackage();
+  const dotenv = Object.entries({ ...variables, COMPOSE_FILE: join(installed.directory, 'deploy/compose.yaml') });
+  writeFileSync(join(config, '.env'), dotenv.map(([key, value]) => `${key}=${value}\n`).join(''));
   buildBaseImage(baseImage, join(scratch, 'base'));
   compose('build');
 }, 600_000);
 
 afterAll(() => {
-  for (const project of [name, stack]) docker('compose', '-p', project, 'down', '--timeout', '1');
+  for (const project of [name, stack]) docker('compose', '-p', project, 'down', '--volumes', '--timeout', '1');
   // The container wrote its state as root.
   docker('run', '--rm', '-v', `${scratch}:/scratch`, 'windlass-test/busybox:1', 'rm', '-rf', '/scratch/state');
   docker('image', 'rm', image, baseImage);
@@ -105,7 +110,7 @@ it.each([
   expect(docker('ps', '-aq', '--filter', `name=${stack}`).stdout).toBe('');
 });
 
-it('deploys a stack with a mounted file, follows a commit and stops cleanly', async () => {
+it('deploys a stack with a mounted file, follows a commit, backs up and stops cleanly', async () => {
   compose('up', '--detach');
   await expect.poll(readGreeting, { timeout: 60_000, interval: 500 }).toBe('first');
   commitGreeting('second');
@@ -124,6 +129,10 @@ it('deploys a stack with a mounted file, follows a commit and stops cleanly', as
     '60s',
   );
   expect(readGreeting()).toBe('second');
+  docker('exec', `${stack}-app-1`, 'sh', '-c', 'echo row > /volume/row');
+  const windlass = (...args: string[]) => compose('exec', '-T', 'controller', 'windlass', ...args);
+  const { archive } = JSON.parse(windlass('backup', stack, '-o', 'json'));
+  expect(windlass('backups', 'show', archive, '-o', 'json').match(/"way": ?"helper-container"/g)).toHaveLength(2);
   compose('stop');
   expect(docker('inspect', '--format', '{{.State.ExitCode}}', `${name}-controller-1`).stdout.trim()).toBe('0');
 });

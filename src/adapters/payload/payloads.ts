@@ -18,9 +18,11 @@ import type {
 import { openApiClient, toAbortFault } from '../docker/api/client.ts';
 import { buildDockerEnvironment, type EngineHost, type Environment } from '../docker/api/endpoint.ts';
 import type { HelperContainers } from '../docker/helper/helper-containers.ts';
+import { isOwnContainerEngine } from '../docker/shared-paths.ts';
 import type { Programs } from '../process/run.ts';
 import type { DataHost } from './data-host.ts';
 import { openDataMover } from './data-mover.ts';
+import { findEngineDataRoot } from './engine-data-root.ts';
 import { locateFile, locateFolder, resolveWithin } from './folder-location.ts';
 import { gatePrograms } from './gated-programs.ts';
 import { removeOrphanedHelpers } from './helper-cleanup.ts';
@@ -86,9 +88,16 @@ export function openPayloads(options: PayloadsOptions): Payloads {
   const isRoot = options.isRoot ?? process.getuid?.() === 0;
   const { node } = options;
   const isShared = async (): Promise<boolean> => (await node?.sharesFileSystem()) ?? true;
-  // On a single host, the operator decides whether Windlass starts containers with access to the data.
+  // Root in a container of this engine cannot see the data that it could read on the host.
+  const isContained = async (): Promise<boolean> =>
+    isRoot &&
+    (await isOwnContainerEngine(client)) &&
+    (await findEngineDataRoot(client, AbortSignal.timeout(limits.deadlineMs))) === null;
+  // For another user on a single host, the operator decides whether Windlass starts containers with access to the data.
   const ensureNodeImage = async (): Promise<string | null> =>
-    node && (node.name !== LOCAL_NODE || !(await isShared())) ? node.helpers.image.ensure() : null;
+    node && (node.name !== LOCAL_NODE || !(await isShared()) || (await isContained()))
+      ? node.helpers.image.ensure()
+      : null;
   const docker = { programs: gatePrograms(programs, host), client, env, image: helperImage, owner, stallMs };
   const helper = openHelperContainerTransport({ ...docker, ensureNodeImage });
   const transportsByKind: Readonly<Record<(typeof DEFAULT_TRANSPORTS)[number], PayloadTransport>> = {
