@@ -13,6 +13,7 @@ const FAULT_EXITS: Partial<Record<Fault['code'], number>> = {
   COMPOSE_INVALID: EXIT.usage,
   CLONE_REFUSED: EXIT.usage,
   HISTORY_REWRITTEN: EXIT.refused,
+  COMMIT_NOT_PUSHED: EXIT.refused,
   NOT_VERIFIED: EXIT.refused,
   ARCHIVE_UNTRUSTED: EXIT.refused,
 };

@@ -139,6 +139,7 @@ export const REASON_DESCRIPTIONS: Readonly<Record<Reason, string>> = {
   VerifyDisabled: 'signatures are not verified, because `trust.deploy` is `none`',
   HistoryRewritten:
     'the branch does not descend from the last accepted commit; accept it with `windlass trust accept TIP`',
+  CommitNotPushed: 'a commit that was applied from a local checkout is not on the branch yet; push it',
   PolicyDrift: 'the policy in the repository is not signed by its admins; the previous policy stays in effect',
   Idle: 'there is nothing to do',
   Unknown: 'the stack has not been evaluated yet',

@@ -1,19 +1,15 @@
 // Keeps the Ready condition of the whole fleet, which reflects the source and the nodes.
+
 import type { Fault } from '../core/fault.ts';
 import { FLEET } from '../core/state/stack-id.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
+import { findRejectionReason } from '../core/status/rejection.ts';
 import { readRewrittenTip } from '../operations/source/accept-revision.ts';
 import type { ControllerScope } from './scope.ts';
 
-/** The condition reasons for a reachable source whose newest commit is rejected. */
-const REJECTION_REASONS: Readonly<Record<string, 'HistoryRewritten' | 'NotVerified'>> = {
-  HISTORY_REWRITTEN: 'HistoryRewritten',
-  NOT_VERIFIED: 'NotVerified',
-};
-
 /** Returns the message of the SourceRecovered event, which depends on the problem that ended. */
 function describeRecovery(reason: Condition['reason'], isRewrittenTip: boolean): string {
-  if (reason === 'NotVerified') return 'the newest commit is accepted';
+  if (reason === 'NotVerified' || reason === 'CommitNotPushed') return 'the newest commit is accepted';
   if (reason !== 'HistoryRewritten') return 'the source is reachable again';
   return isRewrittenTip
     ? 'the rewritten history was accepted'
@@ -55,7 +51,7 @@ export class FleetStatus {
     if (this.#sourceError === undefined && before?.status === 'False') return;
     const outages = [...this.#outages.values()];
     const [status, reason] = this.#sourceError
-      ? (['False', REJECTION_REASONS[this.#sourceError.code] ?? 'SourceUnreachable'] as const)
+      ? (['False', findRejectionReason(this.#sourceError) ?? 'SourceUnreachable'] as const)
       : outages[0]
         ? (['Unknown', outages[0].reason] as const)
         : (['True', 'Succeeded'] as const);

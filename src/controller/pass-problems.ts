@@ -3,6 +3,7 @@
 import { WAITING_REASON } from '../core/request/lifecycle.ts';
 import { FLEET } from '../core/state/stack-id.ts';
 import type { Condition, Reason } from '../core/status/condition.ts';
+import { isRejectionReason } from '../core/status/rejection.ts';
 import { listReplicaStatuses } from '../operations/archive/replicate.ts';
 import { isBackupDue } from '../operations/backup/backup-schedule.ts';
 import { planPrune } from '../operations/lifecycle/prune-plan.ts';
@@ -23,7 +24,6 @@ export interface PassProblem {
 /** The operator asked for these states. */
 const HOLD_REASONS: readonly Reason[] = ['Suspended', 'Stopped', 'Held'];
 const PENDING_REASONS: readonly Reason[] = ['OutsideWindow', 'DependencyNotReady', 'DriftDetected'];
-const REFUSAL_REASONS: readonly Reason[] = ['NotVerified', 'HistoryRewritten'];
 
 export async function listPassProblems(scope: ControllerScope, startedAtMs: number): Promise<readonly PassProblem[]> {
   const { deps, revision } = scope;
@@ -47,7 +47,7 @@ function* listFleetProblems(scope: ControllerScope): Generator<PassProblem> {
   const ready = readReady(scope, FLEET);
   if (ready?.status !== 'True') {
     const { reason, message } = ready ?? { reason: 'Unknown', message: 'the source was not read' };
-    yield { stack: '', kind: REFUSAL_REASONS.includes(reason) ? 'refused' : 'failed', reason, message };
+    yield { stack: '', kind: isRejectionReason(reason) ? 'refused' : 'failed', reason, message };
   }
   for (const { severity, summary, place } of scope.revision.snapshot?.fleet.diagnostics ?? [])
     if (severity === 'error')

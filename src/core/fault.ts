@@ -186,6 +186,10 @@ export const FAULTS = {
     help: 'sign the commit with a key that may deploy. For an older commit under `trust.deploy: all`, review it, push a signed commit on top and run `windlass trust accept TIP`. The last verified commit keeps running',
   },
   HISTORY_REWRITTEN: { retry: 'manual', help: 'check who rewrote the branch, then run `windlass trust accept TIP`' },
+  COMMIT_NOT_PUSHED: {
+    retry: 'manual',
+    help: 'push the commit from the checkout that you applied; if you have rebased or squashed it since, run `windlass trust accept TIP`',
+  },
   TREE_REFUSED: { retry: 'manual', help: 'rename or remove the file named above' },
   FILES_FAILED: { retry: 'retry', help: 'check free space and permissions of the state directory' },
   HELPER_IMAGE_UNAVAILABLE: {

@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { Controller } from '../../src/controller/controller.ts';
 import { Fault } from '../../src/core/fault.ts';
 import { FLEET } from '../../src/core/state/stack-id.ts';
-import { acceptRevision, descendsFrom } from '../../src/operations/source/accept-revision.ts';
+import { acceptRevision, checkAncestry, descendsFrom } from '../../src/operations/source/accept-revision.ts';
 import { SimEnvironment } from '../sim/sim-environment.ts';
 
 const web = (image: string) => ({
@@ -76,4 +76,23 @@ it('reports that the branch descends from the accepted commit again', async () =
   expect(await readEventAfter((sim, _, first) => sim.source.push(web('busybox:3'), [first]))).toMatch(
     /^SourceRecovered: .*descends/,
   );
+});
+
+it('calls a commit that was applied from a checkout unpushed, unless the source shares no history with it', async () => {
+  const sim = new SimEnvironment();
+  try {
+    const pushed = sim.source.push(web('busybox:1'));
+    const adoption = sim.source.push(web('busybox:2'));
+    await sim.run(acceptRevision(sim.deps, adoption));
+    const check = async (tip: string) => (await sim.run(checkAncestry(sim.deps, tip)))?.code;
+    expect(await check(pushed)).toBe('HISTORY_REWRITTEN');
+
+    sim.deps.state.source.lastSpec.put({ ...sim.source.spec, url: '/srv/fleet' });
+    expect(await check(pushed)).toBe('COMMIT_NOT_PUSHED');
+    expect(await check(sim.source.push(web('busybox:3'), [pushed]))).toBe('COMMIT_NOT_PUSHED');
+    expect(await check(sim.source.push(web('busybox:4'), []))).toBe('HISTORY_REWRITTEN');
+    expect(await check(sim.source.push(web('busybox:5'), [adoption]))).toBeUndefined();
+  } finally {
+    sim.dispose();
+  }
 });

@@ -3,6 +3,7 @@
 import { asFault, Fault } from '../../core/fault.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import type { RunRecord } from '../../core/status/event.ts';
+import { isAncestryFault } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { type DeployOptions, type DeployOutcome, deploy, deployUnblocked } from '../../operations/deploy/deploy.ts';
 import { recordAutomaticRollback } from '../../operations/deploy/rollback.ts';
@@ -251,7 +252,7 @@ export async function acceptWithoutDeploy(ctx: OperationContext, view: PlanView)
     await acceptSnapshot(ctx, view.snapshot);
   } catch (error) {
     // Another process has accepted a newer commit in the meantime.
-    if (error instanceof Fault && (error.code === 'PLAN_STALE' || error.code === 'HISTORY_REWRITTEN')) return;
+    if (error instanceof Fault && (error.code === 'PLAN_STALE' || isAncestryFault(error))) return;
     throw error;
   }
   await updateIdleStatuses(ctx, view, [], view.held);

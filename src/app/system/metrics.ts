@@ -1,8 +1,10 @@
 // Collects the values of the metrics from the stored state and the running controller. It contacts no node or store.
+
 import type { ControllerActivity } from '../../controller/activity.ts';
 import { isTerminal, REQUEST_STATES } from '../../core/request/lifecycle.ts';
 import { FLEET, isPseudoStack } from '../../core/state/stack-id.ts';
 import type { Condition } from '../../core/status/condition.ts';
+import { isRejectionReason } from '../../core/status/rejection.ts';
 import type { BackupStatus } from '../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { listReceiverStatuses } from '../../operations/notify/receiver-status.ts';
@@ -39,7 +41,7 @@ export function collectMetrics(ctx: OperationContext): Metrics {
   const lastDrills = state.stack.lastDrills.entries();
   return {
     activity: running?.isReady ? running.controller.getActivity() : null,
-    isCommitRefused: store.conditions(FLEET).some(({ reason }) => ['NotVerified', 'HistoryRewritten'].includes(reason)),
+    isCommitRefused: store.conditions(FLEET).some(({ reason }) => isRejectionReason(reason)),
     stacks: listStacks(ctx)
       .filter(({ name }) => !isPseudoStack(name))
       .map(({ name, node, conditions, holds, backup }) => {

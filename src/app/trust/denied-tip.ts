@@ -2,14 +2,10 @@
 
 import { toSafeLine } from '../../core/escape-text.ts';
 import type { Fault } from '../../core/fault.ts';
+import { findRejectionReason } from '../../core/status/rejection.ts';
 import { AUTHORISATION_CODES, getTrustHelp } from '../../core/trust/authorisation-codes.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { checkTip } from '../source.ts';
-
-const CONDITION_REASONS: Readonly<Record<string, string>> = {
-  HISTORY_REWRITTEN: 'HistoryRewritten',
-  NOT_VERIFIED: 'NotVerified',
-};
 
 export interface DeniedTip {
   readonly why: string;
@@ -21,7 +17,7 @@ export async function findDeniedTip(ctx: OperationContext): Promise<DeniedTip | 
   const denied = await checkTip(ctx);
   if (denied === null) return null;
   return {
-    why: `the latest commit is not accepted (${CONDITION_REASONS[denied.code] ?? denied.code}: ${toSafeLine(denied.message)}); it is not deployed and no request runs until it is accepted`,
+    why: `the latest commit is not accepted (${findRejectionReason(denied) ?? denied.code}: ${toSafeLine(denied.message)}); it is not deployed and no request runs until it is accepted`,
     help: chooseHelp(denied, ctx.deps.trust?.deploy ?? 'none'),
   };
 }

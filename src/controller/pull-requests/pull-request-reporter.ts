@@ -1,8 +1,10 @@
 // Keeps one comment and one commit status up to date on each pull request. It runs beside the reconcile loop and locks
 // no stack, so a slow or unreachable forge delays nothing else.
+
 import { asFault, Fault } from '../../core/fault.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
+import { isRejectionReason } from '../../core/status/rejection.ts';
 import {
   composeReport,
   describeFault,
@@ -137,7 +139,7 @@ export class PullRequestReporter {
     const mergeCommit = pull.merge?.commit ?? null;
     if (mergeCommit !== null && !(await descendsFrom(deps, snapshot.revision.commit, mergeCommit))) {
       const ready = deps.store.conditions(FLEET).find(({ type }) => type === 'Ready');
-      const isRefused = ready?.reason === 'NotVerified' || ready?.reason === 'HistoryRewritten';
+      const isRefused = ready !== undefined && isRejectionReason(ready.reason);
       return isRefused ? [describeRefusedMerge(deps.redact(ready.message))] : null;
     }
     const signal = AbortSignal.any([stop, AbortSignal.timeout(SECTIONS_DEADLINE_MS)]);

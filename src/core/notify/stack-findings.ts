@@ -1,6 +1,8 @@
 // Reads a stack's problems from its conditions.
+
 import { getNodeName } from '../state/stack-id.ts';
 import type { Condition, ConditionType, Reason } from '../status/condition.ts';
+import { REJECTION_REASONS } from '../status/rejection.ts';
 import { isFailure } from '../status/status-events.ts';
 import { clear, type Finding, failing, type Problem } from './problem.ts';
 
@@ -14,7 +16,7 @@ export const EVENT_DELAY_MS = 500;
 
 export const OUTAGE_REASONS: readonly Reason[] = ['EngineUnreachable', 'EngineChanged', 'EngineDuplicate'];
 /** These concern a node or the source, and are reported once for all stacks. */
-const SHARED_REASONS: readonly Reason[] = [...OUTAGE_REASONS, 'PruneGuarded', 'NotVerified', 'HistoryRewritten'];
+const SHARED_REASONS: readonly Reason[] = [...OUTAGE_REASONS, 'PruneGuarded', ...REJECTION_REASONS];
 const INVALID_REASONS: readonly Reason[] = ['InvalidSpec', 'RenderFailed', 'DependencyCycle'];
 const HEALTH_REASONS: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'SettleTimeout'];
 /** These failures come before any container is changed. */

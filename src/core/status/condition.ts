@@ -45,6 +45,7 @@ export const REASONS = [
   'Verified',
   'VerifyDisabled',
   'HistoryRewritten',
+  'CommitNotPushed',
   'PolicyDrift',
   'Idle',
   'Unknown',

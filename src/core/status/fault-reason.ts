@@ -59,6 +59,7 @@ export const FAULT_REASONS = {
   GIT_REFUSED: 'InvalidSpec',
   NOT_VERIFIED: 'NotVerified',
   HISTORY_REWRITTEN: 'HistoryRewritten',
+  COMMIT_NOT_PUSHED: 'CommitNotPushed',
   TREE_REFUSED: 'InvalidSpec',
   HELPER_IMAGE_UNAVAILABLE: 'Failed',
   PATH_NOT_SHARED: 'Failed',

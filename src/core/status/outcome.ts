@@ -1,7 +1,9 @@
 // The outcomes of a reconcile, and the other facts from which a stack's status is computed.
+
 import type { FaultCode } from '../fault.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
 import type { Condition } from './condition.ts';
+import type { RejectionReason } from './rejection.ts';
 
 export type Outcome =
   /** The running stack matches the desired state. */
@@ -62,7 +64,7 @@ export type RevisionVerification =
   /** The newest fetched revision was rejected and is not deployed. */
   | {
       readonly kind: 'refused';
-      readonly reason: 'NotVerified' | 'HistoryRewritten' | 'PolicyDrift';
+      readonly reason: RejectionReason | 'PolicyDrift';
       readonly message: string;
       readonly revision: string;
     };

@@ -1,8 +1,10 @@
 // Accepts a tip only if it descends from the last accepted commit. The operator must approve a force push or another
 // repository.
-import { Fault } from '../../core/fault.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { rememberOverlayIfSafe } from '../overlay/setting.ts';
+
+const MAX_UNPUSHED_COMMITS = 100;
 
 /** Returns the last tip that the controller rejected for its rewritten history, or null. */
 export const readRewrittenTip = ({ state, source }: Dependencies): string | null =>
@@ -14,15 +16,15 @@ export function recordRewrittenTip(deps: Dependencies, tip: string): void {
 }
 
 /**
- * Returns HISTORY_REWRITTEN unless `tip` descends from the accepted commit or none was accepted yet. It checks the
- * ledger as well as the state, because restoring the state does not roll the ledger back.
+ * Returns HISTORY_REWRITTEN or COMMIT_NOT_PUSHED unless `tip` descends from the accepted commit or none was accepted
+ * yet. It checks the ledger as well as the state, because restoring the state does not roll the ledger back.
  */
 export async function checkAncestry(deps: Dependencies, tip: string): Promise<Fault | null> {
   const { source, state, trust } = deps;
   const accepted = new Set([state.source.acceptedCommits.get(source.spec.name), trust?.ledger?.acceptedTip()]);
   for (const commit of accepted)
     if (typeof commit === 'string' && commit !== tip && !(await descendsFrom(deps, tip, commit)))
-      return createRewrittenFault(deps, tip, commit);
+      return (await findUnpushedFault(deps, tip, commit)) ?? createRewrittenFault(deps, tip, commit);
   return null;
 }
 
@@ -39,6 +41,31 @@ export async function descendsFrom({ source }: Dependencies, tip: string, from: 
     if (isObjectMissing(error, from)) return false;
     throw error;
   }
+}
+
+/** False for another repository, and for one that lacks more of the commits than an adoption makes. */
+async function sharesHistory(deps: Dependencies, tip: string, accepted: string): Promise<boolean> {
+  let commit = accepted;
+  for (let count = 0; count < MAX_UNPUSHED_COMMITS; count++) {
+    const parent = (await deps.source.commit(commit).catch(ignoreCodes('GIT_OBJECT_MISSING')))?.parents[0];
+    if (parent === undefined) return false;
+    if (await descendsFrom(deps, tip, parent)) return true;
+    commit = parent;
+  }
+  return false;
+}
+
+/** The accepted commit was read from a local checkout, and is ahead of the history that it shares with this source. */
+async function findUnpushedFault(deps: Dependencies, tip: string, accepted: string): Promise<Fault | null> {
+  const { source, state } = deps;
+  const checkout = state.source.lastSpec.get()?.url;
+  if (!checkout?.startsWith('/') || checkout === source.spec.url) return null;
+  if (!(await sharesHistory(deps, tip, accepted))) return null;
+  return new Fault(
+    'COMMIT_NOT_PUSHED',
+    `${accepted.slice(0, 12)} was applied from ${checkout} and has not been pushed: ${source.spec.ref} is at ${tip.slice(0, 12)}`,
+    { data: { tip, source: source.spec.url, before: checkout } },
+  );
 }
 
 function createRewrittenFault({ source, state }: Dependencies, tip: string, accepted: string): Fault {

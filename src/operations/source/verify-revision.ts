@@ -1,6 +1,8 @@
 // Verifies a commit's signatures before it is deployed. The verifier is loaded only if signatures are required.
+
 import { Fault } from '../../core/fault.ts';
 import type { RevisionVerification } from '../../core/status/outcome.ts';
+import { findRejectionReason } from '../../core/status/rejection.ts';
 import type { OperationContext } from '../context.ts';
 import type { Dependencies } from '../dependencies.ts';
 import type { FleetSnapshot } from './fleet-reader.ts';
@@ -48,9 +50,10 @@ export function getRevisionVerification(
   rejection: Fault | null,
   tip: string,
 ): RevisionVerification {
-  if (rejection?.code === 'HISTORY_REWRITTEN')
-    return { kind: 'refused', reason: 'HistoryRewritten', message: rejection.message, revision: tip };
-  if (rejection) return { kind: 'refused', reason: 'NotVerified', message: rejection.message, revision: tip };
+  if (rejection) {
+    const reason = findRejectionReason(rejection) ?? 'NotVerified';
+    return { kind: 'refused', reason, message: rejection.message, revision: tip };
+  }
   if (!deps.trust || deps.trust.deploy === 'none') return { kind: 'disabled' };
   const lastVerified = readLastVerified(deps);
   return { kind: 'ok', signer: lastVerified?.commit === tip ? lastVerified.signer : null };

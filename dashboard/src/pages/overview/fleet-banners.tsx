@@ -11,6 +11,7 @@ import { findCondition } from '../../status/stack-status.ts';
 const SOURCE_TITLES: Partial<Record<Reason, string>> = {
   SourceUnreachable: 'The source cannot be fetched',
   NotVerified: 'The newest commit was refused',
+  CommitNotPushed: 'The commit that was applied has not been pushed',
   HistoryRewritten: 'The history of the source was rewritten',
 };
 
