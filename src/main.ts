@@ -62,6 +62,8 @@ async function main(): Promise<number> {
     connectForge: async (url, readCredential) =>
       (await import('./bootstrap/forge.ts')).connectForge(url, { env: process.env, readCredential }),
     checkout: async (folder) => (await import('./adapters/git/clone/checkout.ts')).openCheckout(folder),
+    surveyEngines: async (flags, signal) =>
+      (await import('./bootstrap/survey-engines.ts')).surveyEngines(flags, signal),
     bundled: async () => readBundledApps(),
     env: process.env,
     connect: async (server) => (await import('./bootstrap/remote.ts')).connectToServer(server),

@@ -68,6 +68,7 @@ const CONFINED: Record<string, readonly string[]> = {
   '@hono': ['server'],
   'prom-client': ['server'],
   diff: ['core/diff'],
+  'smol-toml': ['core/init'],
   execa: ['adapters/process'],
   xstate: ['hooks', 'core/request'],
   'isomorphic-git': ['adapters/git'],

@@ -2,8 +2,7 @@
 
 import { EngineConnection } from '../adapters/docker/api/connection.ts';
 import type { EngineHost } from '../adapters/docker/api/endpoint.ts';
-import { type Route, resolveRoute } from '../adapters/docker/api/route.ts';
-import { run } from '../adapters/process/run.ts';
+import type { Route } from '../adapters/docker/api/route.ts';
 import { LOCAL_NODE } from '../core/state/placement.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodePorts } from '../ports/node.ts';
@@ -11,6 +10,7 @@ import type { EngineIdentity, NodeConnection } from '../ports/node-connection.ts
 import type { ClusterCheck } from '../ports/swarm.ts';
 import { type OpenNode, openNode } from './node.ts';
 import type { NodeDirectories } from './node-files.ts';
+import { resolveNodeRoute, resolveRemoteRoute } from './node-route.ts';
 import type { DependencyOptions, NodeOptions } from './options.ts';
 
 export interface OpenNodes {
@@ -32,18 +32,13 @@ export function openNodes(
   const connections = new Map<string, NodeConnection>();
   const closers: (() => Promise<void>)[] = [];
 
-  // DOCKER_HOST and its TLS variables describe `local` only.
-  const { HOME, DOCKER_CONFIG } = process.env;
   const engines = new Map<string, { readonly route: Route; readonly connection: EngineConnection }>();
 
   /** A node's connection is shared with the nodes that list it as a manager. */
   function getEngine(name: string) {
     const known = engines.get(name);
     if (known) return known;
-    const route =
-      name === LOCAL_NODE
-        ? resolveLocalRoute(options)
-        : resolveRoute(name, options.engines?.[name] ?? {}, { HOME, DOCKER_CONFIG }, run);
+    const route = resolveNodeRoute(name, options);
     const engine = { route, connection: new EngineConnection(route, (identity) => verifyEngine(name, identity)) };
     engines.set(name, engine);
     return engine;
@@ -51,7 +46,7 @@ export function openNodes(
 
   /** Any engine may answer at a manager's address. Only the Swarm port uses it, and that checks the cluster's ID. */
   function openManager(node: string, settings: NodeOptions): EngineHost {
-    const connection = new EngineConnection(resolveRoute(node, settings, { HOME, DOCKER_CONFIG }, run), async () => {});
+    const connection = new EngineConnection(resolveRemoteRoute(node, settings), async () => {});
     closers.push(async () => connection.close());
     return connection.host;
   }
@@ -88,14 +83,4 @@ export function openNodes(
       await Promise.all(closers.map((close) => close()));
     },
   };
-}
-
-/** --host replaces the configured address, and with it the settings that do not fit the new one. */
-function resolveLocalRoute({ host, tlsDirectory, engines }: DependencyOptions): Route {
-  const configured = engines?.[LOCAL_NODE];
-  if (host === undefined) return resolveRoute(LOCAL_NODE, configured ?? {}, process.env, run);
-  const settings = host.startsWith('ssh://')
-    ? { ...configured, host }
-    : { host, ...(tlsDirectory ? { tlsDirectory } : {}) };
-  return resolveRoute(LOCAL_NODE, settings, process.env, run);
 }

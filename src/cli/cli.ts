@@ -35,6 +35,7 @@ export interface CliOptions extends AddressSources {
   readonly connectForge?: CommandContext['connectForge'];
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
+  readonly surveyEngines?: CommandContext['surveyEngines'];
   readonly bundled?: () => Promise<Readonly<Record<string, string>>>;
   /** Supplies WINDLASS_SERVER and the credentials for it. */
   readonly env?: Environment;
@@ -90,6 +91,7 @@ async function runCommand(options: CliOptions): Promise<number> {
       hasState: async () => (await options.hasState?.(flags)) ?? false,
       ...(options.connectForge ? { connectForge: options.connectForge } : {}),
       ...(options.checkout ? { checkout: options.checkout } : {}),
+      ...(options.surveyEngines ? { surveyEngines: options.surveyEngines } : {}),
       bundled: options.bundled ?? (async () => ({})),
       call: { signal: options.forceStop, stop, trigger: 'cli', note: (line) => io.log(oneLine(line)) },
       stop,

@@ -6,6 +6,7 @@ import type { Clone } from '../app/clone/clone-service.ts';
 import type { ConnectForge } from '../app/clone/forge-connection.ts';
 import type { SharedServices } from '../app/remote/shared-services.ts';
 import type { Checkout } from '../core/init/checkout.ts';
+import type { EngineSurvey } from '../core/init/engine-projects.ts';
 import { parseDuration } from '../core/spec/duration.ts';
 import type { Log } from '../core/status/log-entry.ts';
 import type { ZonedSchedule } from '../core/status/schedule.ts';
@@ -92,6 +93,8 @@ export interface CommandContext {
   readonly connectForge?: ConnectForge;
   /** Lists and reads the files of the git checkout in `folder`. */
   readonly checkout?: (folder: string) => Promise<Checkout>;
+  /** Asks every configured engine what it runs, without opening a state directory. */
+  readonly surveyEngines?: (flags: Flags, signal: AbortSignal) => Promise<readonly EngineSurvey[]>;
   /** Reads the bundled app catalog, as file contents keyed by their path below `apps/`. */
   bundled(): Promise<Readonly<Record<string, string>>>;
   /** Aborts on the first termination signal: finish running work, but start no more. */

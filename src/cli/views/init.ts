@@ -4,6 +4,8 @@ import { escapeInvisible } from '../../core/escape-text.ts';
 import type { InitReport } from '../../core/init/plan-init.ts';
 import type { SkippedFile } from '../../core/init/project.ts';
 import { plural } from '../../core/plural.ts';
+import { LOCAL_NODE } from '../../core/state/placement.ts';
+import { formatStackId } from '../../core/state/stack-id.ts';
 import { formatPlace } from './diagnostic.ts';
 
 function explainSkip({ reason, related }: SkippedFile): string {
@@ -12,6 +14,10 @@ function explainSkip({ reason, related }: SkippedFile): string {
     extended: `extended by ${related}`,
     override: `overrides ${related}; if you deploy with it, list it under \`files\` in a stack.yaml`,
     fragment: 'not a complete project; if you deploy with it, list it under `files` in a stack.yaml',
+    'add-on': `an add-on to ${related}; if you deploy with it, list it under \`files\` in a stack.yaml`,
+    retired: related
+      ? `commented out in ${related}`
+      : 'looks retired; to deploy it, declare it with a stack.yaml and `discover`',
     shadowed: `${related} is used instead`,
     example: 'looks like an example or a test; to deploy it, add its folder to `discover`',
     development: 'looks like a development variant',
@@ -30,10 +36,12 @@ function formatSection(title: string, rows: readonly (readonly [string, string])
   return [[`${title}:`, ...lines, ...(help ? [`  help: ${help}`] : [])].join('\n')];
 }
 
+const formatNodeKey = (name: string): string => (/^[a-z]/.test(name) ? name : `"${name}"`);
+
 function formatNodes(nodes: InitReport['nodes']): string[] {
   if (nodes.length === 0) return [];
   const entries = nodes.flatMap(({ name, context }) => [
-    `    ${/^[a-z]/.test(name) ? name : `"${name}"`}:`,
+    `    ${formatNodeKey(name)}:`,
     context === null ? `      host: ssh://USER@${name}` : `      context: ${escapeInvisible(JSON.stringify(context))}`,
   ]);
   return [
@@ -42,12 +50,76 @@ function formatNodes(nodes: InitReport['nodes']): string[] {
       '  nodes:',
       ...entries,
       '  help: if a folder stands for this host, list it under `nodes.local.folders` in fleet.yaml instead',
+      '  help: once they are there, remove the new files and run init again, so that it asks their engines',
       '  help: if all projects run on this host, remove the new files and run `windlass init --single-node`',
     ].join('\n'),
   ];
 }
 
-export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, unsupported }: InitReport): string {
+/** What the engines have that git has not, and the reverse. */
+function formatEngines({ stacks, engines, notInGit, notRunning, checkouts }: InitReport): string[] {
+  const isAdoption = stacks.some(({ onEngine }) => onEngine);
+  const absent = isAdoption ? `Not running: ${notRunning.join(', ')}` : 'None of these stacks runs yet.';
+  const overlays = checkouts.filter(({ node }, index) => node !== LOCAL_NODE && checkouts[index - 1]?.node !== node);
+  return [
+    ...formatSection(
+      'Engines that did not answer',
+      engines.flatMap(({ node, problem }) => (problem === null ? [] : [[node, problem] as const])),
+      'their stacks were declared from the files alone; to correct that, remove the new files and run init again',
+    ),
+    ...(notRunning.length > 0 ? [escapeInvisible(absent)] : []),
+    ...formatSection(
+      'On an engine, but not in git',
+      notInGit.map(({ name, node, runtime, isRunning, folder }) => [
+        formatStackId(name, node),
+        `${isRunning ? 'running' : 'stopped'}, ${runtime === 'swarm' ? 'a Swarm stack' : `started in ${folder}`}`,
+      ]),
+      'Windlass leaves these alone; to adopt one, commit its Compose file and declare it under that name',
+    ),
+    ...formatSection(
+      'Started from another checkout',
+      checkouts.map(({ node, folder, stacks: names }) => [`${node}:${folder}`, names.join(', ')]),
+      'a node uses the untracked files and data of one checkout, its overlay; on this host, pass it with --overlay',
+    ),
+    ...(overlays.length > 0 ? [formatOverlays(overlays)] : []),
+  ];
+}
+
+function formatOverlays(checkouts: InitReport['checkouts']): string {
+  const entries = checkouts.flatMap(({ node, folder }) => [
+    `    ${formatNodeKey(node)}:`,
+    `      overlay: ${escapeInvisible(/^[\w./-]+$/.test(folder) ? folder : JSON.stringify(folder))}`,
+  ]);
+  return [
+    'Set these overlays in windlass.yaml, so that the files on those nodes are used in place:',
+    '  nodes:',
+    ...entries,
+  ].join('\n');
+}
+
+function formatManagers(managers: InitReport['managers']): string[] {
+  return formatSection(
+    'Warning: these would fight with Windlass',
+    managers.map(({ tool, kind, stack, name }) => [
+      stack ?? name,
+      `${stack === null ? tool : `${tool} (service ${name})`} ${kind === 'updater' ? 'replaces containers, which Windlass reverts; use `imageUpdates` instead' : 'deploys projects too'}`,
+    ]),
+    'stop each before you apply, and remove it from git or keep its stack suspended',
+  );
+}
+
+/** A field that many stacks share is listed once. */
+function listUnsupported(fields: InitReport['unsupported']): (readonly [string, string])[] {
+  const groups = Map.groupBy(fields, ({ field, help }) => (field ? `${field}: ${help}` : help));
+  return [...groups].flatMap(([text, [first, ...others]]) =>
+    first
+      ? [[formatPlace(first.place), others.length > 0 ? `${text} (and ${others.length} more)` : text] as const]
+      : [],
+  );
+}
+
+export function formatInitReport(report: InitReport): string {
+  const { stacks, nodes, skipped, duplicates, missing, unsupported } = report;
   const listMissing = (inOverlay: boolean): [string, string][] =>
     stacks.flatMap(({ name }): [string, string][] => {
       const values = missing.filter(
@@ -59,13 +131,17 @@ export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, 
     ...(stacks.length === 0 ? ['Found no Compose project to deploy.'] : []),
     ...formatSection(
       `Found ${plural(stacks.length, 'stack')}`,
-      stacks.map(({ name, files, document }) => [name, files.join(', ') || (document ?? '')]),
+      stacks.map(({ name, files, document, swarm }) => [
+        name,
+        `${files.join(', ') || (document ?? '')}${swarm ? ' (Swarm)' : ''}`,
+      ]),
     ),
     ...formatSection(
       'Swarm stacks',
-      stacks.flatMap(({ name, swarm }) => (swarm ? [[name, swarm] as const] : [])),
+      stacks.flatMap(({ name, swarm, onEngine }) => (swarm && !onEngine ? [[name, swarm] as const] : [])),
       'check each `name` against `docker stack ls`, or a second copy starts; remove `runtime` from one that runs with `docker compose`',
     ),
+    ...formatEngines(report),
     ...formatNodes(nodes),
     ...formatSection(
       'Left out',
@@ -94,14 +170,17 @@ export function formatInitReport({ stacks, nodes, skipped, duplicates, missing, 
       missing.filter(({ kind }) => kind === 'key').map(({ stack, name }) => [stack, name]),
       'set SOPS_AGE_KEY_FILE to your age key before you apply',
     ),
-    ...['doco-cd', 'SwarmCD'].flatMap((name) =>
+    ...['doco-cd', 'Komodo', 'SwarmCD'].flatMap((name) =>
       formatSection(
         `Not imported from ${name}`,
-        unsupported
-          .filter(({ tool = 'doco-cd' }) => tool === name)
-          .map(({ place, field, help }) => [formatPlace(place), field ? `${field}: ${help}` : help]),
+        listUnsupported(unsupported.filter(({ tool = 'doco-cd' }) => tool === name)),
       ),
     ),
+    ...formatSection(
+      'Check before you apply',
+      report.notes.map(({ stack, text }) => [stack, text]),
+    ),
+    ...formatManagers(report.managers),
   ].join('\n\n');
 }
 
@@ -111,13 +190,14 @@ function quotePath(path: string): string {
 }
 
 /** Names each file, because `git add .` could commit secrets and data. `-f` is for a .gitignore that lists what to keep. */
-export function formatNextCommands(folder: string, uncommitted: readonly string[], hasNodes: boolean): string {
+export function formatNextCommands(folder: string, uncommitted: readonly string[], report: InitReport): string {
+  const needsConfig = report.nodes.length > 0 || report.checkouts.some(({ node }) => node !== LOCAL_NODE);
   const commit = `git add -f ${uncommitted.map(quotePath).join(' ')} && git commit -m "Add Windlass"`;
   return [
     'Next:',
     ...(folder === '.' ? [] : [`cd ${quotePath(folder)}`]),
     ...(uncommitted.length > 0 ? [commit] : []),
-    ...(hasNodes ? ['windlass nodes   # after you have added them to windlass.yaml'] : []),
+    ...(needsConfig ? ['windlass nodes   # after you have edited windlass.yaml'] : []),
     'windlass apply --source . --overlay .',
   ].join('\n  ');
 }

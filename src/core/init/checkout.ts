@@ -12,6 +12,8 @@ export interface Checkout {
   readonly submodules: readonly string[];
   /** YAML files that git neither tracks nor ignores. */
   readonly untracked: readonly string[];
+  /** Whether an absolute path of this host leads to the folder that was opened. */
+  isRoot(path: string): boolean;
   exists(path: string): boolean;
   read(path: string): Text | { readonly refused: 'unreadable' };
 }

@@ -8,13 +8,14 @@ import { COMPOSE_FILES, normaliseName, OVERRIDE_FILES } from '../spec/load/file-
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { parseDocuments } from '../spec/yaml.ts';
 import type { Checkout } from './checkout.ts';
+import type { Project } from './project.ts';
 import { isEncrypted, substituteVariables, type Variables } from './variables.ts';
 
 export const DEFAULT_FILES: readonly string[] = COMPOSE_FILES;
 
 const TOP_LEVEL_KEY = /^(?:version|name|include|services|networks|volumes|configs|secrets|models|x-.*)$/;
 
-type YamlMap = Readonly<Record<string, unknown>>;
+export type YamlMap = Readonly<Record<string, unknown>>;
 
 export const isOverrideFile = (path: string): boolean => OVERRIDE_FILES.some((name) => name === basename(path));
 
@@ -36,6 +37,8 @@ export interface LoadedFile {
   /** The one service that `extends` takes from the file. */
   readonly service?: string | undefined;
 }
+
+type ProjectFiles = Pick<Project, 'folder' | 'files' | 'envFiles' | 'vars'>;
 
 export class ComposeFiles {
   readonly checkout: Checkout;
@@ -118,6 +121,25 @@ export class ComposeFiles {
       this.findDeclaredName(folder, files) ||
       normaliseName(basename(dirname(files[0] ?? '')) || this.checkout.folderName)
     );
+  }
+
+  readProjectVariables({ folder, envFiles = [join(folder, '.env')], vars = {} }: ProjectFiles): Variables {
+    const own = Object.entries(vars).map(([name, value]) => [name, String(value)] as const);
+    return new Map([...this.readVariables(envFiles), ...own]);
+  }
+
+  /** The files whose services belong to the project. */
+  listParts({ folder, files, envFiles = [join(folder, '.env')] }: ProjectFiles): readonly LoadedFile[] {
+    return this.listLoadedFiles(files, envFiles).filter(({ via }) => via !== 'extends');
+  }
+
+  /** Unlike in Compose, a later file replaces a key of a service as a whole. */
+  listServices(project: ProjectFiles): ReadonlyMap<string, YamlMap> {
+    const services = new Map<string, YamlMap>();
+    for (const document of this.listParts(project).flatMap(({ path }) => this.parse(path).documents))
+      for (const [name, service] of Object.entries(asMap(document.services)))
+        services.set(name, { ...services.get(name), ...asMap(service) });
+    return services;
   }
 
   /** `files` and every local file that they include or extend, directly or not. */

@@ -1,30 +1,18 @@
 // Converts doco-cd deployment files into projects, and reports every field that has no equivalent.
 import { asMap, isMap } from '../json.ts';
 import { isWithin } from '../paths.ts';
-import type { Diagnostic, Place } from '../spec/diagnostic.ts';
+import type { Place } from '../spec/diagnostic.ts';
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { type Parsed, parseDocuments } from '../spec/yaml.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { getUrlTail } from './checkout.ts';
 import { type ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
-import { isExample } from './find-projects.ts';
-import { type Project, type SkippedFile, toNodeName } from './project.ts';
+import { isExample } from './path-names.ts';
+import { type ImportedProjects, type Project, type SkippedFile, toNodeName } from './project.ts';
 
-export interface UnsupportedField {
-  /** Absent for doco-cd. */
-  readonly tool?: 'SwarmCD';
-  readonly place: Place;
-  /** Null when the whole file or document is not imported. */
-  readonly field: string | null;
-  readonly help: string;
-}
-
-export interface DocoImport {
-  readonly projects: Project[];
+export interface DocoImport extends ImportedProjects {
   readonly destroyed: SkippedFile[];
-  readonly unsupported: UnsupportedField[];
-  readonly errors: Diagnostic[];
 }
 
 type Config = Readonly<Record<string, unknown>>;

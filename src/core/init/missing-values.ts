@@ -34,7 +34,7 @@ function inspectProject(compose: ComposeFiles, project: Project, inGit: Readonly
   };
   const checkPath = (kind: 'file' | 'mount', path: string, isRequired: boolean): void => {
     if (compose.paths.has(path) && isEncrypted(compose.readText(path))) add('key', path, false);
-    if (inGit.has(path)) return;
+    if (inGit.has(path) || path.startsWith('/')) return;
     const exists = compose.checkout.exists(path);
     if (exists || isRequired) add(kind, path, exists);
   };

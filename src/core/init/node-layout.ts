@@ -2,7 +2,7 @@
 import { isWithin } from '../paths.ts';
 import { basename, dirname } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
-import { SHARED_FOLDER } from './find-projects.ts';
+import { SHARED_FOLDER } from './path-names.ts';
 import { type Project, toNodeName } from './project.ts';
 
 const HOST_FOLDER = /^(?:hosts|servers|nodes|machines)\/[^/]+/;
@@ -14,7 +14,8 @@ export class NodeLayout {
   readonly #nodes = new Map<string, string>();
   readonly #sharedFolders = new Set<string>();
 
-  constructor(projects: readonly Project[]) {
+  /** `mapped` has the folders to which an existing fleet.yaml gives a node. */
+  constructor(projects: readonly Project[], mapped: ReadonlyMap<string, string>) {
     const found = projects.flatMap(({ folder }) => {
       const host = HOST_FOLDER.exec(folder)?.[0];
       return host === undefined ? [] : [{ host, isNested: host !== folder }];
@@ -23,7 +24,11 @@ export class NodeLayout {
       const parent = dirname(host);
       const hasNested = found.some((other) => other.isNested && dirname(other.host) === parent);
       if (AMBIGUOUS_PARENTS.includes(parent) && !hasNested) continue;
-      const node = toNodeName(basename(host));
+      // An engine or Komodo may know the host under another name than its folder has.
+      const known = projects.flatMap(({ folder, node, origin }) =>
+        node !== undefined && isWithin(folder, host) && origin !== 'stack' && origin !== 'doco-cd' ? node : [],
+      );
+      const node = mapped.get(host) ?? (new Set(known).size === 1 ? known[0] : undefined) ?? toNodeName(basename(host));
       if (node === '' || SHARED_FOLDER.test(basename(host))) this.#sharedFolders.add(host);
       else this.#nodes.set(host, node);
     }
@@ -32,6 +37,10 @@ export class NodeLayout {
   /** The node that fleet.yaml gives to a stack that is declared in `folder`. */
   findNode(folder: string): string {
     return [...this.#nodes].find(([host]) => isWithin(folder, host))?.[1] ?? LOCAL_NODE;
+  }
+
+  findProjectNode({ node, document, folder }: Project): string {
+    return node ?? this.findNode(document ? dirname(document) : folder);
   }
 
   /** A pattern covers the folders that have their node's name, so that a new host needs no change to fleet.yaml. */

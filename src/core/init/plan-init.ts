@@ -1,26 +1,27 @@
 // Plans `windlass init` for a repository that already has Compose projects: the files to write and the notes to print.
-import { asMap } from '../json.ts';
+import { asMap, type UnknownMap } from '../json.ts';
 import type { Diagnostic } from '../spec/diagnostic.ts';
-import { matchGlobs } from '../spec/glob.ts';
-import { basename, dirname, join } from '../spec/repository-path.ts';
+import { dirname } from '../spec/repository-path.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { type Checkout, getUrlTail } from './checkout.ts';
-import { ComposeFiles, DEFAULT_FILES } from './compose-files.ts';
-import { chooseDiscoverGlobs } from './discover-globs.ts';
-import { importDocoCd, type UnsupportedField } from './doco-cd.ts';
-import { findProjects } from './find-projects.ts';
+import { ComposeFiles } from './compose-files.ts';
+import type { EngineSurvey } from './engine-projects.ts';
+import { findDeclaredManagers, findRunningManagers, type Manager } from './managers.ts';
+import { matchEngines, type OtherCheckout, type UnknownProject } from './match-engines.ts';
 import { findMissingValues, type MissingValue } from './missing-values.ts';
 import { NodeLayout } from './node-layout.ts';
-import { getProjectId, type Project, type SkippedFile } from './project.ts';
+import { placeProjects } from './place-projects.ts';
 import {
-  formatDocument,
-  formatStackDocument,
-  isCentralDocument,
-  needsDocument,
-  readDeclaredStacks,
-} from './stack-documents.ts';
-import { importSwarmCd } from './swarm-cd.ts';
-import { findDevelopmentFiles, markSwarmProjects, withSwarmSign } from './swarm-files.ts';
+  type FoundProjects,
+  getProjectId,
+  type Note,
+  type Project,
+  type SkippedFile,
+  type UnsupportedField,
+} from './project.ts';
+import { readProjects } from './read-projects.ts';
+import { isAbsent, linkDependencies, removeSecrets, suspendUnwanted } from './review-projects.ts';
+import { formatDocument, formatStackDocument, readDeclaredStacks } from './stack-documents.ts';
 import { assignUniqueNames, type DuplicateName } from './unique-names.ts';
 
 export interface InitReport {
@@ -29,14 +30,24 @@ export interface InitReport {
     readonly files: readonly string[];
     readonly document: string | null;
     readonly suspended: string | null;
+    /** Its containers or Swarm services were found. */
+    readonly onEngine?: true;
     /** Why it counts as a Swarm stack. Absent for a Compose project. */
     readonly swarm?: string;
   }[];
   readonly discover: readonly string[];
-  /** The nodes that windlass.yaml must configure. */
+  /** The nodes that windlass.yaml does not configure yet. */
   readonly nodes: readonly { readonly name: string; readonly context: string | null }[];
   readonly skipped: readonly SkippedFile[];
   readonly duplicates: readonly DuplicateName[];
+  /** The engines that were asked. `problem` is null for one that answered. */
+  readonly engines: readonly Pick<EngineSurvey, 'node' | 'problem'>[];
+  readonly notInGit: readonly UnknownProject[];
+  /** The stacks of which their node's engine has nothing. */
+  readonly notRunning: readonly string[];
+  readonly checkouts: readonly OtherCheckout[];
+  readonly managers: readonly Manager[];
+  readonly notes: readonly Note[];
   readonly missing: readonly MissingValue[];
   readonly unsupported: readonly UnsupportedField[];
   /** Nothing may be written if there is an error, because the project names would be guesses. */
@@ -56,43 +67,37 @@ const FLEET_HEADER = `# \`discover\` lists the folders that hold stacks. \`adopt
 # \`windlass schema Fleet\` prints all keys.
 `;
 
-/** Null when the checkout has nothing to take over. With `singleNode`, every project is declared for the local node. */
-export function planInit(checkout: Checkout, { singleNode = false } = {}): InitPlan | null {
+export interface InitOptions {
+  /** Declares every project for the local node. */
+  readonly singleNode?: boolean;
+  readonly engines?: readonly EngineSurvey[];
+}
+
+/** Null when the checkout has nothing to take over. */
+export function planInit(checkout: Checkout, { singleNode = false, engines = [] }: InitOptions = {}): InitPlan | null {
   let compose = new ComposeFiles(checkout, checkout.tracked);
   // Right after `git init`, the projects are not tracked yet.
   if (![...compose.paths].some((path) => compose.isComposeFile(path)))
     compose = new ComposeFiles(checkout, [...checkout.tracked, ...checkout.untracked]);
 
   const existing = readDeclaredStacks(compose);
-  const usesNodes = !singleNode && !isSingleNodeFleet(compose, existing);
-  const doco = importDocoCd(compose, usesNodes);
-  const swarmCd = importSwarmCd(compose);
-  const unsupported = [...doco.unsupported, ...swarmCd.unsupported];
-  const errors = [...doco.errors, ...swarmCd.errors];
-  const imported = omitDeclared(
-    [...doco.projects.map((project) => withSwarmSign(compose, project)), ...swarmCd.projects],
-    existing,
+  const fleet = readFleet(compose);
+  const usesNodes = !singleNode && !isSingleNodeFleet(fleet, existing);
+  const configured = engines.map(({ node }) => node);
+  const { unsupported, errors, ...declared } = readProjects(compose, existing, usesNodes ? configured : null);
+  const createLayout = (projects: readonly Project[]) =>
+    new NodeLayout(usesNodes ? projects : [], readNodeFolders(fleet));
+  const guessed = createLayout(declared.projects);
+  const matches = matchEngines(compose, declared.projects, engines, (project) => guessed.findProjectNode(project));
+  const layout = createLayout(matches.projects);
+  const named = assignUniqueNames(
+    matches.projects.map((project) => ({ ...project, node: layout.findProjectNode(project) })),
   );
-  const found = markSwarmProjects(
-    compose,
-    findProjects(compose, [...existing, ...imported], [...doco.destroyed, ...findDevelopmentFiles(compose)]),
-  );
-  const tool = doco.isRepositoryWide ? 'doco-cd' : swarmCd.projects.length > 0 ? 'SwarmCD' : null;
-  const unplaced = [
-    ...existing,
-    ...imported,
-    ...found.projects.map((project) =>
-      tool ? { suspended: `the ${tool} configuration does not deploy it`, ...project } : project,
-    ),
-  ];
-  const layout = new NodeLayout(usesNodes ? unplaced : []);
-  const { projects, duplicates } = assignUniqueNames(
-    unplaced.map((project) => ({
-      ...project,
-      node: project.node ?? layout.findNode(project.document ? dirname(project.document) : project.folder),
-    })),
-  );
-  if ([projects, found.skipped, errors, unsupported].every((list) => list.length === 0)) return null;
+  const answered = engines.flatMap(({ node, problem }) => (problem === null ? node : []));
+  // In an existing fleet, a project without a document is a stack already.
+  const reviewed = removeSecrets(fleet ? named.projects : suspendUnwanted(compose, named.projects, answered));
+  const projects = linkDependencies(reviewed.projects);
+  if ([projects, declared.skipped, errors, unsupported].every((list) => list.length === 0)) return null;
 
   const { discover, documents } = placeProjects(compose, projects, layout);
   const files = new Map(
@@ -119,6 +124,7 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
   const used = new Set(
     projects.flatMap((project) => compose.listLoadedFiles(project.files, [])).map(({ path }) => path),
   );
+  const managers = projects.flatMap((project) => findDeclaredManagers(compose, project).managers);
   return {
     files,
     uncommitted: checkout.untracked.filter(
@@ -131,13 +137,23 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
           files: project.files,
           document: project.document ?? documents.get(project) ?? null,
           suspended: project.suspended ?? null,
+          ...(project.isOnEngine ? { onEngine: true as const } : {}),
           ...(project.swarmSign === undefined ? {} : { swarm: project.swarmSign }),
         }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
       discover,
-      nodes: listNodes(projects),
-      skipped: [...found.skipped, ...listUnseenFiles(compose).filter(({ file }) => !used.has(file))],
-      duplicates,
+      nodes: listNodes(projects, configured),
+      skipped: [...listSkipped(declared, projects), ...listUnseenFiles(compose).filter(({ file }) => !used.has(file))],
+      duplicates: named.duplicates,
+      engines: engines.map(({ node, problem }) => ({ node, problem })),
+      notInGit: matches.notInGit,
+      notRunning: projects
+        .filter((project) => isAbsent(project, answered))
+        .map(getProjectId)
+        .sort(),
+      checkouts: matches.checkouts,
+      managers: [...managers, ...findRunningManagers(engines, managers)],
+      notes: [...matches.notes, ...reviewed.notes],
       missing: findMissingValues(compose, projects),
       unsupported,
       errors,
@@ -145,71 +161,45 @@ export function planInit(checkout: Checkout, { singleNode = false } = {}): InitP
   };
 }
 
-/** A fleet that names no node may be deployed on the local one. Mapping its folders now would move those stacks. */
-function isSingleNodeFleet(compose: ComposeFiles, existing: readonly Project[]): boolean {
+function readFleet(compose: ComposeFiles): UnknownMap | null {
   const file = ['fleet.yaml', 'fleet.yml'].find((path) => compose.checkout.exists(path));
-  if (file === undefined) return false;
-  const { nodes, nodeFolders } = asMap(compose.parse(file).documents[0]);
-  return !nodes && !nodeFolders && existing.every(({ node = LOCAL_NODE }) => node === LOCAL_NODE);
+  return file === undefined ? null : asMap(compose.parse(file).documents[0]);
 }
 
-function listNodes(projects: readonly Project[]): InitReport['nodes'] {
-  const names = new Set(projects.flatMap(({ node = LOCAL_NODE }) => (node === LOCAL_NODE ? [] : [node])));
-  return [...names].sort().map((name) => ({
-    name,
-    context: projects.find(({ node, context }) => node === name && context)?.context ?? null,
-  }));
-}
+/** A fleet that names no node may be deployed on the local one. Mapping its folders now would move those stacks. */
+const isSingleNodeFleet = (fleet: UnknownMap | null, existing: readonly Project[]): boolean =>
+  fleet !== null &&
+  !fleet.nodes &&
+  !fleet.nodeFolders &&
+  existing.every(({ node = LOCAL_NODE }) => node === LOCAL_NODE);
 
-/** Each existing Stack document stands for one imported deployment of the same file, preferably the one with its name. */
-function omitDeclared(imported: readonly Project[], existing: readonly Project[]): readonly Project[] {
-  const remaining = new Set(imported);
-  for (const stack of existing) {
-    const matches = [...remaining].filter(({ files }) => files[0] === stack.files[0]);
-    const named = matches.filter(({ name }) => name === stack.name);
-    const match = named.find(({ node }) => node === stack.node) ?? named[0] ?? matches[0];
-    if (match) remaining.delete(match);
-  }
-  return [...remaining];
-}
-
-/** A folder holds one discovered stack. Further projects, and those that no glob reaches, get a document in `stacks/`. */
-function placeProjects(
-  compose: ComposeFiles,
-  projects: readonly Project[],
-  layout: NodeLayout,
-): { readonly discover: readonly string[]; readonly documents: ReadonlyMap<Project, string> } {
-  const isTaken = (stem: string): boolean => ['yaml', 'yml'].some((type) => compose.checkout.exists(`${stem}.${type}`));
-  const needsOwnDocument = (project: Project): boolean =>
-    project.node !== layout.findNode(project.folder) || needsDocument(compose, project);
-  const owners = new Map<string, Project>();
-  for (const project of projects)
-    if (project.document && !isCentralDocument(project.document)) owners.set(project.folder, project);
-  for (const project of projects) {
-    const { folder, document } = project;
-    if (document || owners.has(folder)) continue;
-    const canWrite = folder !== 'stacks' && !isTaken(join(folder, 'stack'));
-    const hasSibling =
-      ['file', 'swarm-cd'].includes(project.origin) &&
-      projects.some((other) => other !== project && other.folder === folder);
-    if (!hasSibling && (canWrite || !needsOwnDocument(project))) owners.set(folder, project);
-  }
-  const markers = [...compose.paths].filter((path) => [...DEFAULT_FILES, '.env'].includes(basename(path)));
-  const unwanted = [...new Set(markers.map(dirname))].filter(
-    (folder) => !owners.has(folder) && compose.findDefaultFiles(folder).length > 0,
+function readNodeFolders(fleet: UnknownMap | null): ReadonlyMap<string, string> {
+  return new Map(
+    Object.entries(asMap(fleet?.nodes)).flatMap(([node, settings]) =>
+      [asMap(settings).folders ?? []].flat().map((folder) => [String(folder).replace(/\/$/, ''), node] as const),
+    ),
   );
-  const discover = chooseDiscoverGlobs([...owners.keys()], unwanted);
-  const documents = new Map<Project, string>();
-  for (const project of projects) {
-    if (project.document) continue;
-    if (owners.get(project.folder) !== project || !matchGlobs(discover, project.folder)) {
-      let stem = `stacks/${getProjectId(project).replace('@', '.')}`;
-      // The loader would pair the document with a folder of the same name.
-      if (isTaken(stem) || compose.checkout.exists(stem)) stem += '.stack';
-      documents.set(project, `${stem}.yaml`);
-    } else if (needsOwnDocument(project)) documents.set(project, join(project.folder, 'stack.yaml'));
-  }
-  return { discover, documents };
+}
+
+function listNodes(projects: readonly Project[], configured: readonly string[]): InitReport['nodes'] {
+  const names = new Set(projects.map(({ node = LOCAL_NODE }) => node));
+  return [...names]
+    .filter((name) => name !== LOCAL_NODE && !configured.includes(name))
+    .sort()
+    .map((name) => ({
+      name,
+      context: projects.find(({ node, context }) => node === name && context)?.context ?? null,
+    }));
+}
+
+/** The files that no stack lists, among them the override that a project runs without. */
+function listSkipped(declared: FoundProjects, projects: readonly Project[]): readonly SkippedFile[] {
+  const listed = new Set(projects.flatMap(({ files }) => files));
+  const overrides = declared.projects.flatMap(({ files: [related = '', ...others] }) =>
+    others.map((file): SkippedFile => ({ file, reason: 'override', related })),
+  );
+  const byFile = new Map([...declared.skipped, ...overrides].map((entry) => [entry.file, entry]));
+  return [...byFile.values()].filter(({ file }) => !listed.has(file));
 }
 
 /** Compose named an unnamed root project after this folder. The name is pinned unless the remote gives the same one. */

@@ -1,4 +1,5 @@
 // What `windlass init` finds in a repository.
+import type { Diagnostic, Place } from '../spec/diagnostic.ts';
 import { LOCAL_NODE } from '../state/placement.ts';
 import { formatStackId } from '../state/stack-id.ts';
 
@@ -7,8 +8,17 @@ export interface Project {
   readonly name: string;
   readonly folder: string;
   readonly files: readonly string[];
-  /** `default` means that a bare `docker compose` finds the files; `file` means that it needs `-f`. */
-  readonly origin: 'stack' | 'doco-cd' | 'swarm-cd' | 'default' | 'file';
+  /**
+   * `default` means that a bare `docker compose` finds the files, `file` that it needs `-f`, and `engine` that only the
+   * project's containers show it.
+   */
+  readonly origin: 'stack' | 'doco-cd' | 'swarm-cd' | 'komodo' | 'default' | 'file' | 'engine';
+  /** Its containers or Swarm services exist. */
+  readonly isOnEngine?: true;
+  /** Its name in Komodo, and those of the stacks that Komodo deploys first. */
+  readonly resource?: string;
+  readonly after?: readonly string[];
+  readonly dependsOn?: readonly string[];
   /** Why it counts as a Swarm stack. Absent for a Compose project. */
   readonly swarmSign?: string;
   /** The Stack document that already declares the project. */
@@ -27,7 +37,21 @@ export interface Project {
 
 export const getProjectId = ({ name, node = LOCAL_NODE }: Project): string => formatStackId(name, node);
 
-/** Derives a node's name from a folder, Docker context or doco-cd target. Empty if that has no letter or digit. */
+/** No document declares it. */
+export const isDiscovered = ({ origin }: Project): boolean => origin === 'default' || origin === 'file';
+
+export const DEFAULT_BRANCHES: readonly string[] = ['main', 'master'];
+
+/** The branch that the fleet follows, among those from which another tool deploys. */
+export function chooseBranch(branches: readonly string[]): string {
+  const count = (branch: string): number => branches.filter((other) => other === branch).length;
+  const preferred = branches.some((branch) => DEFAULT_BRANCHES.includes(branch))
+    ? branches.filter((branch) => DEFAULT_BRANCHES.includes(branch))
+    : branches;
+  return preferred.toSorted((a, b) => count(b) - count(a))[0] ?? 'main';
+}
+
+/** Derives a node's name from a folder, a Docker context, or another tool's name for a host. Empty if that has no letter or digit. */
 export function toNodeName(text: string): string {
   const name = text
     .toLowerCase()
@@ -44,6 +68,8 @@ export interface SkippedFile {
     | 'extended'
     | 'override'
     | 'fragment'
+    | 'add-on'
+    | 'retired'
     | 'shadowed'
     | 'example'
     | 'development'
@@ -51,6 +77,33 @@ export interface SkippedFile {
     | 'untracked'
     | 'submodule'
     | 'unreadable';
-  /** The file that includes, extends, shadows or destroys this one, or that this one overrides. */
+  /** The file that includes, extends, shadows or destroys this one, or that this one overrides or adds to. */
   readonly related?: string;
+}
+
+export interface FoundProjects {
+  readonly projects: readonly Project[];
+  readonly skipped: readonly SkippedFile[];
+}
+
+export interface UnsupportedField {
+  /** Absent for doco-cd. */
+  readonly tool?: 'SwarmCD' | 'Komodo';
+  readonly place: Place;
+  /** Null when the whole file or document is not imported. */
+  readonly field: string | null;
+  readonly help: string;
+}
+
+/** The result of reading another tool's configuration. */
+export interface ImportedProjects {
+  readonly projects: Project[];
+  readonly unsupported: UnsupportedField[];
+  readonly errors: Diagnostic[];
+}
+
+/** Something that the operator has to check before the stack is deployed. */
+export interface Note {
+  readonly stack: string;
+  readonly text: string;
 }

@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import { stringify } from 'yaml';
 import { asMap } from '../json.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
+import { LOCAL_NODE } from '../state/placement.ts';
 import type { ComposeFiles } from './compose-files.ts';
 import type { Project } from './project.ts';
 
@@ -52,18 +53,20 @@ function hasUntrackedSetting(compose: ComposeFiles, folder: string, variable: st
   return !compose.paths.has(dotenv) && compose.readVariables([dotenv]).has(variable);
 }
 
-const usesDefaultFiles = (compose: ComposeFiles, { folder, files }: Project): boolean =>
+/** The overlay of a remote node cannot choose files, so an untracked override is written down for it. */
+const usesDefaultFiles = (compose: ComposeFiles, { folder, files, node = LOCAL_NODE, isOnEngine }: Project): boolean =>
   compose.findDefaultFiles(folder).join('\0') === files.join('\0') &&
+  (node === LOCAL_NODE || !isOnEngine || files.every((file) => compose.paths.has(file))) &&
   !hasUntrackedSetting(compose, folder, 'COMPOSE_FILE');
 
 export function needsDocument(compose: ComposeFiles, project: Project): boolean {
-  const { name, folder, files, profiles, envFiles, vars, timeout, suspended, swarmSign } = project;
+  const { name, folder, files, profiles, envFiles, vars, dependsOn, timeout, suspended, swarmSign } = project;
   const hasVariableName = files.some((path) =>
     compose.parse(path).documents.some((document) => String(document.name).includes('$')),
   );
   const dotenv = join(folder, '.env');
   return (
-    Boolean(profiles ?? envFiles ?? vars ?? timeout ?? suspended ?? swarmSign) ||
+    Boolean(profiles ?? envFiles ?? vars ?? dependsOn ?? timeout ?? suspended ?? swarmSign) ||
     !usesDefaultFiles(compose, project) ||
     name !== compose.findProjectName(folder, files) ||
     dirname(files[0] ?? '') !== folder ||
@@ -74,7 +77,8 @@ export function needsDocument(compose: ComposeFiles, project: Project): boolean 
 
 /** `folderNode` is the node that the stack gets unless the document names one. */
 export function formatStackDocument(compose: ComposeFiles, project: Project, path: string, folderNode: string): string {
-  const toRelative = (file: string): string => posix.relative(`/${dirname(path)}`, `/${file}`);
+  const toRelative = (file: string): string =>
+    file.startsWith('/') ? file : posix.relative(`/${dirname(path)}`, `/${file}`);
   return formatDocument('Stack', {
     name: project.name,
     runtime: project.swarmSign === undefined ? undefined : 'swarm',
@@ -83,6 +87,7 @@ export function formatStackDocument(compose: ComposeFiles, project: Project, pat
     profiles: project.profiles,
     envFiles: project.envFiles?.map(toRelative),
     vars: project.vars,
+    dependsOn: project.dependsOn,
     timeout: project.timeout,
     suspend: project.suspended === undefined ? undefined : { reason: project.suspended },
   });

@@ -1,20 +1,13 @@
 // Converts SwarmCD's stacks.yaml into projects, and reports everything that has no equivalent.
 import { asMap } from '../json.ts';
-import type { Diagnostic, Place } from '../spec/diagnostic.ts';
+import type { Place } from '../spec/diagnostic.ts';
 import { basename, dirname, join, resolvePath } from '../spec/repository-path.ts';
 import { type Parsed, type Path, parseDocuments } from '../spec/yaml.ts';
 import { getUrlTail } from './checkout.ts';
 import type { ComposeFiles } from './compose-files.ts';
-import type { UnsupportedField } from './doco-cd.ts';
-import { isExample } from './find-projects.ts';
-import type { Project } from './project.ts';
+import { isExample } from './path-names.ts';
+import { chooseBranch, DEFAULT_BRANCHES, type ImportedProjects } from './project.ts';
 import { isEncrypted } from './variables.ts';
-
-export interface SwarmCdImport {
-  readonly projects: Project[];
-  readonly unsupported: UnsupportedField[];
-  readonly errors: Diagnostic[];
-}
 
 interface Entry {
   readonly name: string;
@@ -26,25 +19,24 @@ interface Entry {
 
 const STRING_FIELDS = ['repo', 'branch', 'compose_file', 'values_file'];
 const KNOWN_FIELDS = [...STRING_FIELDS, 'sops_files', 'sops_secrets_discovery'];
-const DEFAULT_BRANCHES = ['main', 'master'];
 const VALUE_ACTION = /\{\{-?\s*\.Values\.([\w.]+)\s*-?\}\}/g;
 
 /** SwarmCD's paths start at the repository root, even with a leading slash. */
 const toRepositoryPath = (path: unknown): string => resolvePath('', String(path).replace(/^\/+/, '')) ?? '';
 
-export function importSwarmCd(compose: ComposeFiles): SwarmCdImport {
+export function importSwarmCd(compose: ComposeFiles): ImportedProjects {
   return new SwarmCdImporter(compose).run();
 }
 
 class SwarmCdImporter {
   readonly #compose: ComposeFiles;
-  readonly #result: SwarmCdImport = { projects: [], unsupported: [], errors: [] };
+  readonly #result: ImportedProjects = { projects: [], unsupported: [], errors: [] };
 
   constructor(compose: ComposeFiles) {
     this.#compose = compose;
   }
 
-  run(): SwarmCdImport {
+  run(): ImportedProjects {
     const folders = [...this.#compose.paths]
       .filter((path) => /^(?:stacks|config)\.ya?ml$/.test(basename(path)) && !isExample(path))
       .filter((path) => /\bcompose_file["']? *:/.test(this.#compose.readText(path)))
@@ -52,12 +44,8 @@ class SwarmCdImporter {
     const entries = [...new Set(folders)]
       .flatMap((folder) => this.#readEntries(folder))
       .filter((entry) => this.#checkFields(entry) && this.#isInRepository(entry));
-    const branches = entries.map(({ fields }) => String(fields.branch ?? ''));
-    const count = (branch: string): number => branches.filter((other) => other === branch).length;
-    const followed =
-      DEFAULT_BRANCHES.find((branch) => branches.includes(branch)) ??
-      branches.toSorted((a, b) => count(b) - count(a))[0];
-    for (const entry of entries) this.#addProject(entry, followed ?? '');
+    const followed = chooseBranch(entries.map(({ fields }) => String(fields.branch ?? '')));
+    for (const entry of entries) this.#addProject(entry, followed);
     return this.#result;
   }
 

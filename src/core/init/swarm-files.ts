@@ -1,49 +1,54 @@
-// Recognises the projects that are written for `docker stack deploy`, and works out their stack names.
-import { asMap } from '../json.ts';
+// Recognises the projects that are deployed with `docker stack deploy`, and works out their stack names.
 import { normaliseName } from '../spec/load/file-names.ts';
 import { basename, dirname } from '../spec/repository-path.ts';
-import { findSwarmOnlyKeys } from '../swarm/translate/swarm-only-keys.ts';
 import type { ComposeFiles } from './compose-files.ts';
-import { listDeployCommands } from './deploy-commands.ts';
-import type { Project, SkippedFile } from './project.ts';
+import type { DeployCommand } from './deploy-commands.ts';
+import type { FoundProjects, Project, SkippedFile } from './project.ts';
+import { weighRuntimeSigns } from './runtime-signs.ts';
 
-const SWARM_FILE_NAME = /^docker-stack[._-]|(?:^|[._-])swarm[._-]/i;
 const GENERIC_WORD = /^(?:docker|compose|stack|swarm|deploy|prod|production|ya?ml)$/i;
+/** What a script that runs `docker compose up`, or a repository that is written for Swarm, adds to the balance. */
+const CONTEXT_WEIGHT = 3;
 
-/** What shows that a file is written for Swarm; null if nothing does. */
-function findSwarmSign(compose: ComposeFiles, file: string): string | null {
-  for (const document of compose.parse(file).documents) {
-    // Unlike Compose's output, a file may have null in place of a map.
-    const services = Object.entries(asMap(document.services)).map(([name, service]) => [
-      name,
-      { deploy: asMap(asMap(service).deploy) },
-    ]);
-    const [finding] = findSwarmOnlyKeys({ ...document, services: Object.fromEntries(services) });
-    if (finding) return `it sets ${finding.path.join('.')}`;
-  }
-  return SWARM_FILE_NAME.test(basename(file)) ? `its file is named ${basename(file)}` : null;
-}
+const weighProject = (compose: ComposeFiles, files: readonly string[]) =>
+  weighRuntimeSigns(
+    compose,
+    compose.listLoadedFiles(files, []).map(({ path }) => path),
+  );
 
-/** For a project whose name and files another tool has given. */
-export function withSwarmSign(compose: ComposeFiles, project: Project): Project {
-  const [swarmSign] = compose
-    .listLoadedFiles(project.files, [])
-    .flatMap(({ path }) => findSwarmSign(compose, path) ?? []);
-  return swarmSign === undefined ? project : { ...project, swarmSign };
+export const isSwarmFile = (compose: ComposeFiles, file: string): boolean =>
+  weighRuntimeSigns(compose, [file]).balance > 0;
+
+/** Gives each project whose files speak for Swarm its sign. The projects of one repository tend to share a runtime. */
+export function withSwarmSigns(
+  compose: ComposeFiles,
+  projects: readonly Project[],
+  commands: readonly DeployCommand[] = [],
+): readonly Project[] {
+  const signs = projects.map(({ files }) => weighProject(compose, files));
+  const count = signs.filter(({ balance }) => balance > 0).length;
+  const bias = count > 1 && count * 3 >= projects.length ? CONTEXT_WEIGHT : 0;
+  return projects.map((project, index) => {
+    const { swarmSign = null, balance = 0 } = signs[index] ?? {};
+    const isStartedByScript = commands.some(
+      ({ runtime, isScript, files }) => runtime === 'compose' && isScript && files[0] === project.files[0],
+    );
+    const isSwarm = balance + (isStartedByScript ? -CONTEXT_WEIGHT : bias) > 0;
+    return swarmSign !== null && isSwarm ? { ...project, swarmSign } : project;
+  });
 }
 
 /** A default file beside a complete Swarm file of the same services is how that stack is run in development. */
 export function findDevelopmentFiles(compose: ComposeFiles): readonly SkippedFile[] {
-  const isSwarmFile = (file: string): boolean => findSwarmSign(compose, file) !== null;
   return [...compose.paths]
-    .filter((file) => compose.isComposeFile(file) && compose.parse(file).isComplete && isSwarmFile(file))
+    .filter((file) => compose.isComposeFile(file) && compose.parse(file).isComplete && isSwarmFile(compose, file))
     .flatMap((related) => {
       const defaults = compose.findDefaultFiles(dirname(related));
       const { services } = compose.parse(related);
       const own = defaults.flatMap((file) => compose.parse(file).services);
       const shared = own.filter((service) => services.includes(service));
       // A file that has only some of the services may be an override.
-      if (defaults.some(isSwarmFile) || shared.length * 2 <= own.length) return [];
+      if (defaults.some((file) => isSwarmFile(compose, file)) || shared.length * 2 <= own.length) return [];
       return defaults.map((file): SkippedFile => ({ file, reason: 'development', related }));
     });
 }
@@ -51,19 +56,23 @@ export function findDevelopmentFiles(compose: ComposeFiles): readonly SkippedFil
 /** Also returns the override files, which `docker stack deploy` does not read on its own. */
 export function markSwarmProjects(
   compose: ComposeFiles,
-  found: { readonly projects: readonly Project[]; readonly skipped: readonly SkippedFile[] },
-): { readonly projects: readonly Project[]; readonly skipped: readonly SkippedFile[] } {
-  const commands = listDeployCommands(compose);
+  found: FoundProjects,
+  commands: readonly DeployCommand[],
+): FoundProjects {
   const overrides: SkippedFile[] = [];
-  const projects = found.projects.map((project): Project => {
+  // The override of a Swarm file is for development, so its keys say nothing.
+  const weighed = found.projects.map((project) => {
     const [main = ''] = project.files;
-    const own = commands.filter(({ files }) => files[0] === main);
+    return isSwarmFile(compose, main) ? { ...project, files: [main] } : project;
+  });
+  const signed = withSwarmSigns(compose, weighed, commands);
+  const projects = found.projects.map((project, index): Project => {
+    const [main = ''] = project.files;
+    const own = commands.filter(({ runtime, files }) => runtime === 'swarm' && files[0] === main);
     const script = own.find(({ isScript }) => isScript);
-    const files = script?.files ?? (findSwarmSign(compose, main) ? [main] : project.files);
-    const swarmSign = script
-      ? `${script.source} deploys it with \`docker stack deploy\``
-      : withSwarmSign(compose, { ...project, files }).swarmSign;
+    const swarmSign = script ? `${script.source} deploys it with \`docker stack deploy\`` : signed[index]?.swarmSign;
     if (swarmSign === undefined) return project;
+    const files = script?.files ?? signed[index]?.files ?? project.files;
     for (const file of project.files)
       if (!files.includes(file)) overrides.push({ file, reason: 'override', related: main });
     const names = [...new Set(own.filter(({ isScript }) => isScript || !script).flatMap(({ name }) => name ?? []))];
@@ -75,8 +84,7 @@ export function markSwarmProjects(
       ...(names.length > 1 ? { suspended: `the repository deploys it under several names: ${names.join(', ')}` } : {}),
     };
   });
-  const used = new Set(projects.flatMap(({ files }) => files));
-  return { projects, skipped: [...found.skipped, ...overrides].filter(({ file }) => !used.has(file)) };
+  return { projects, skipped: [...found.skipped, ...overrides] };
 }
 
 /** `traefik.yml` is usually deployed as `traefik`, whatever its folder is called. */

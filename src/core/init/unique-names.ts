@@ -4,15 +4,18 @@ import { basename } from '../spec/repository-path.ts';
 import { getProjectId, type Project } from './project.ts';
 
 const MAX_NAME_LENGTH = 63;
-const ORIGINS_BY_PRIORITY: readonly Project['origin'][] = ['stack', 'doco-cd', 'swarm-cd', 'default', 'file'];
+const ORIGINS_BY_PRIORITY: readonly Project['origin'][] = ['doco-cd', 'swarm-cd', 'komodo', 'default', 'file'];
 
 export interface DuplicateName {
   readonly name: string;
   readonly projects: readonly { readonly file: string; readonly stack: string }[];
 }
 
-const rankProject = ({ origin, suspended }: Project): number =>
-  suspended && origin !== 'stack' ? ORIGINS_BY_PRIORITY.length : ORIGINS_BY_PRIORITY.indexOf(origin);
+function rankProject({ origin, suspended, isOnEngine }: Project): number {
+  if (origin === 'stack') return -2;
+  if (isOnEngine) return -1;
+  return suspended ? ORIGINS_BY_PRIORITY.length : ORIGINS_BY_PRIORITY.indexOf(origin);
+}
 
 interface NamedProjects {
   readonly projects: readonly Project[];

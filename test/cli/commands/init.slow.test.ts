@@ -1,6 +1,6 @@
 // Tests `windlass init` on a real repository.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -12,7 +12,10 @@ it('writes a fleet that validate accepts, and overwrites nothing', () => {
   const git = (...args: string[]) =>
     execFileSync('git', ['-c', 'user.name=T', '-c', 'user.email=t@example.org', ...args], { cwd });
   const windlass = (...args: string[]) =>
-    spawnSync(process.execPath, [PROGRAM, ...args, '-o', 'json'], { cwd, encoding: 'utf8' });
+    spawnSync(process.execPath, [PROGRAM, ...args, ...(args[0] === 'init' ? ['--offline'] : []), '-o', 'json'], {
+      cwd,
+      encoding: 'utf8',
+    });
   for (const file of [
     'a/b/web/compose.yaml',
     '.deploy/prod.yml',
@@ -39,3 +42,19 @@ it('writes a fleet that validate accepts, and overwrites nothing', () => {
   expect(windlass('init').status).toBe(3);
   expect(readFileSync(join(cwd, 'fleet.yaml'), 'utf8')).toBe('# edited');
 }, 120_000);
+
+it.runIf(process.getuid?.() === 0)(
+  "under sudo, works in the user's checkout and leaves its files to them",
+  () => {
+    const cwd = mkdtempSync(join(tmpdir(), 'wlt-init-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    for (const file of ['one.yml', 'two.yml']) writeFileSync(join(cwd, file), 'services: { web: { image: nginx } }\n');
+    execFileSync('git', ['init', '-q', cwd]);
+    execFileSync('chown', ['-R', '4321:4322', cwd]);
+    const env = { PATH: process.env['PATH'], HOME: cwd, SUDO_UID: '4321' };
+    execFileSync(process.execPath, [PROGRAM, 'init', '--offline'], { cwd, env, stdio: 'pipe' });
+    for (const path of ['fleet.yaml', 'stacks', 'stacks/two.yaml'])
+      expect(statSync(join(cwd, path))).toMatchObject({ uid: 4321, gid: 4322 });
+  },
+  120_000,
+);

@@ -44,6 +44,61 @@ describe('discovery', () => {
     });
   });
 
+  it('leaves out the add-ons of a project, in any folder', () => {
+    const service = (fields: string): string => `services:\n  extra: { image: nginx, ${fields} }\n`;
+    const addOns = {
+      'a/needs-service.yaml': service('depends_on: { web: { condition: service_started } }'),
+      'b/compose.yaml': service('networks: [inner]'),
+      'c/compose.yaml': service('network_mode: "service:web", profiles: [c]'),
+      'd/compose.yaml': service('volumes: ["data:/data"]'),
+      'e/compose.yaml': service('volumes: ["./e/conf:/conf"]'),
+      'f/compose.yaml': service('tty: true'),
+      'g/extra.yaml': service('tty: true'),
+      'compose.extra.yaml': service('tty: true'),
+    };
+    const { names, reasons } = init({
+      ...addOns,
+      'compose.yaml': `${WEB}networks: { inner: {} }\nvolumes: { data: {} }\n`,
+      'e/conf': '',
+      '.env.example': 'COMPOSE_FILE=compose.yaml:f/compose.yaml',
+      'README.md': 'Run `docker compose -f compose.yaml -f g/extra.yaml up -d`.',
+      'optional/compose.yaml': service('depends_on: { web: { required: false } }'),
+      'typo/compose.yaml': service('networks: [iner]'),
+    });
+    expect(names).toEqual(['homelab', 'optional', 'typo']);
+    expect(reasons).toEqual(Object.fromEntries(Object.keys(addOns).map((file) => [file, 'add-on'])));
+  });
+
+  it('leaves out retired services, and the parts that a variable selects', () => {
+    const retired = ['_archive/a', 'archive/b', 'stacks/inactive/c', 'd.old', 'apps/e-disabled', 'off'].map(
+      (folder) => `${folder}/compose.yaml`,
+    );
+    const { names, reasons } = init({
+      ...Object.fromEntries([...retired, 'archive/compose.yaml', 'gold/compose.yaml'].map((file) => [file, WEB])),
+      'compose.yaml': 'include:\n  - parts/$HOST/web.yaml\n  # - off/compose.yaml\n',
+      'parts/attic/web.yaml': WEB,
+    });
+    expect(names).toEqual(['archive', 'gold', 'homelab']);
+    expect(reasons).toEqual({
+      ...Object.fromEntries(retired.map((file) => [file, 'retired'])),
+      'parts/attic/web.yaml': 'included',
+    });
+  });
+
+  it('warns of other managers, and suspends a project that runs nothing else', () => {
+    const { managers, suspended } = init({
+      'komodo/compose.yaml':
+        'services: { core: { image: "ghcr.io/moghtech/komodo-core:$TAG" }, db: { image: mongo } }',
+      'media/compose.yaml': `${WEB}  updater: { image: containrrr/watchtower:1 }`,
+      'watch/compose.yaml': 'services: { watch: { image: containrrr/watchtower, command: --monitor-only } }',
+    });
+    expect(managers).toEqual([
+      { tool: 'Komodo', kind: 'deployer', stack: 'komodo', name: 'core' },
+      { tool: 'Watchtower', kind: 'updater', stack: 'media', name: 'updater' },
+    ]);
+    expect(suspended).toEqual(['komodo']);
+  });
+
   it('ignores the `services` of other tools', () => {
     expect(planFiles({ '.woodpecker.yml': `${WEB}steps: {}`, 'homer.yml': 'services: [a]' })).toBeNull();
   });

@@ -22,6 +22,25 @@ describe('Swarm files', () => {
     expect(report.written['plain/stack.yaml']).toBeUndefined();
   });
 
+  it.each([
+    ['a bridge network', `${GLOBAL}networks: { inner: { driver: bridge } }`],
+    ['a service without an image', `${withDeploy('placement: { constraints: [a == b] }')}  app: { build: . }`],
+    ['a data folder', `${GLOBAL}  db: { image: db, volumes: ["./data:/data"] }`],
+    [
+      'several keys of Compose',
+      `${withDeploy('labels: [a=b]')}  db: { image: db, container_name: db, profiles: [db] }`,
+    ],
+  ])('keeps a project with a stray key and %s on Compose', (_sign, text) => {
+    expect(listSwarmStacks(init({ 'app/compose.yaml': text }))).toEqual([]);
+  });
+
+  it('believes a script, and the other projects, more than a stray key', () => {
+    expect(listSwarmStacks(init({ 'app/compose.yaml': GLOBAL, 'app/up.sh': 'docker compose up -d' }))).toEqual([]);
+    const sloppy = `${GLOBAL}  db: { image: db, container_name: db }`;
+    const report = init({ 'a/compose.yaml': GLOBAL, 'b/compose.yaml': GLOBAL, 'c/compose.yaml': sloppy });
+    expect(listSwarmStacks(report)).toEqual(['a', 'b', 'c']);
+  });
+
   it('names a stack after its file, unless that name is generic', () => {
     const report = init({
       'stacks/traefik.yml': GLOBAL,

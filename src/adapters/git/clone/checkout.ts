@@ -1,5 +1,5 @@
 // Opens the operator's checkout for `windlass init`: git lists the files, and their text comes from the disk.
-import { lstatSync, readFileSync, statSync } from 'node:fs';
+import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import type { Checkout } from '../../../core/init/checkout.ts';
 import { MAX_TEXT_BYTES } from '../../../core/spec/yaml.ts';
@@ -29,6 +29,13 @@ export async function openCheckout(folder: string): Promise<Checkout> {
     tracked: new Set(staged.map(getPath)),
     submodules: staged.filter((entry) => entry.startsWith('160000 ')).map(getPath),
     untracked,
+    isRoot(path) {
+      try {
+        return realpathSync(path) === realpathSync(folder);
+      } catch {
+        return false;
+      }
+    },
     exists(path) {
       try {
         lstatSync(join(folder, path));

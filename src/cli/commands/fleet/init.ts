@@ -1,5 +1,5 @@
 // `windlass init`: declares a repository's Compose projects as a fleet, or writes an example. It overwrites nothing.
-import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, lchownSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { escapeInvisible } from '../../../core/escape-text.ts';
 import { getErrorMessage } from '../../../core/fault.ts';
@@ -15,10 +15,12 @@ import { formatInitReport, formatNextCommands } from '../../views/init.ts';
 export const command: Command = {
   path: ['init'],
   summary: 'find the Compose projects here and write fleet.yaml',
+  details: 'It asks every configured engine how the projects were started, and changes nothing there.',
   usage: '[FOLDER]',
   example: 'windlass init .',
   flags: {
     'dry-run': { type: 'boolean', help: 'write nothing; with -o json, print the whole report' },
+    offline: { type: 'boolean', help: 'read only the repository, and ask no engine' },
     'single-node': { type: 'boolean', help: 'declare all projects for this host, also those in hosts/NAME/' },
   },
   arity: [0, 1],
@@ -33,7 +35,9 @@ export const command: Command = {
     if (!context.checkout) throw new Error('init needs a way to open a checkout');
     const checkout = await context.checkout(folder);
     const { planInit } = await import('../../../core/init/plan-init.ts');
-    const plan = planInit(checkout, { singleNode: context.flags['single-node'] === true });
+    const { flags, surveyEngines, stop } = context;
+    const engines = flags['offline'] === true ? [] : ((await surveyEngines?.(flags, stop)) ?? []);
+    const plan = planInit(checkout, { singleNode: flags['single-node'] === true, engines });
     return plan ? writeFleet(context, folder, checkout, plan) : writeStarter(context, folder);
   },
 };
@@ -60,7 +64,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
   for (const error of report.errors) io.log(formatDiagnostic(io.stderrPainter, error));
   if (report.errors.length > 0)
     throw new UsageError(
-      'cannot import the doco-cd or SwarmCD configuration; nothing was written\n  help     correct it and run init again',
+      'cannot import the doco-cd, Komodo or SwarmCD configuration; nothing was written\n  help     correct it and run init again',
     );
 
   const isDryRun = flags['dry-run'] === true;
@@ -89,7 +93,7 @@ function writeFleet({ io, json, flags }: CommandContext, folder: string, checkou
         ? `Wrote ${files.map((file) => escapeInvisible(file)).join(', ')}\n`
         : 'fleet.yaml is up to date.\n',
     );
-  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted], report.nodes.length > 0));
+  io.log(formatNextCommands(folder, [...pending.map(([path]) => path), ...plan.uncommitted], report));
   return EXIT.done;
 }
 
@@ -102,14 +106,25 @@ function createFiles(folder: string, files: readonly (readonly [string, string])
       for (let parent = dirname(file); parent !== '.'; parent = dirname(parent))
         if (lstatSync(join(folder, parent), { throwIfNoEntry: false })?.isSymbolicLink())
           throw new Error(`${parent} is a symbolic link`);
+      const fresh = [path];
+      for (let parent = dirname(path); !existsSync(parent); parent = dirname(parent)) fresh.push(parent);
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, text, { flag: 'wx' });
       created.push(path);
+      inheritOwner(fresh);
     } catch (error) {
       for (const createdPath of created) rmSync(createdPath);
       throw new UsageError(`cannot create ${path}: ${getErrorMessage(error)}; nothing was written`);
     }
   }
+}
+
+/** Under sudo, a new file and its new folders, innermost first, belong to the owner of the folder around them. */
+function inheritOwner(paths: readonly string[]): void {
+  if (process.getuid?.() !== 0) return;
+  const { uid, gid } = statSync(dirname(paths.at(-1) ?? ''));
+  // A network file system may have given them that owner, and refuse a change.
+  for (const path of paths) if (lstatSync(path).uid !== uid) lchownSync(path, uid, gid);
 }
 
 /** Looks for `.git` in `folder` and its ancestors. In a linked work tree, `.git` is a file. */

@@ -1,0 +1,70 @@
+// Finds the tools that deploy or update containers, which would fight with Windlass over the same projects.
+import type { ComposeFiles, YamlMap } from './compose-files.ts';
+import { type EngineSurvey, getImageName } from './engine-projects.ts';
+import { getProjectId, type Project } from './project.ts';
+import { substituteVariables } from './variables.ts';
+
+export interface Manager {
+  readonly tool: string;
+  /** An updater replaces containers when their image changes; a deployer deploys Compose files. */
+  readonly kind: 'deployer' | 'updater';
+  /** The stack that declares it, or null for a container outside the repository. */
+  readonly stack: string | null;
+  /** The service, or the container and its node. */
+  readonly name: string;
+}
+
+const TOOLS: readonly (readonly [RegExp, Manager['tool'], Manager['kind']])[] = [
+  [/(?:^|\/)komodo(?:-core|-periphery)?$|mbecker20\/periphery$/, 'Komodo', 'deployer'],
+  [/(?:^|\/)doco-cd$/, 'doco-cd', 'deployer'],
+  [/(?:^|\/)swarm-cd$/, 'SwarmCD', 'deployer'],
+  [/(?:^|\/)portainer(?:-[ce]e|\/agent)?$/, 'Portainer', 'deployer'],
+  [/(?:^|\/)dockge$/, 'Dockge', 'deployer'],
+  [/(?:^|\/)(?:dockhand|hawser)$/, 'Dockhand', 'deployer'],
+  [/(?:ofkm|getarcaneapp)\/arcane(?:-headless)?$/, 'Arcane', 'deployer'],
+  [/(?:^|\/)watchtower$/, 'Watchtower', 'updater'],
+  [/(?:^|\/)ouroboros$/, 'Ouroboros', 'updater'],
+  [/(?:containrrr|mazzolino)\/shepherd$/, 'Shepherd', 'updater'],
+  [/shizunge\/gantry$/, 'Gantry', 'updater'],
+  [/(?:^|\/)tugtainer$/, 'Tugtainer', 'updater'],
+];
+/** These belong to the manager in whose project they are. */
+const COMPANION = /(?:^|\/)(?:mongo|ferretdb|postgres(?:-documentdb)?|(?:docker-)?socket-proxy)$/;
+const MONITOR_ONLY = /--monitor-only(?!=false)|WATCHTOWER_MONITOR_ONLY\W+(?:true|1)/i;
+
+function identify(image: string): Pick<Manager, 'tool' | 'kind'> | null {
+  const [, tool, kind] = TOOLS.find(([pattern]) => pattern.test(getImageName(image))) ?? [];
+  return tool && kind ? { tool, kind } : null;
+}
+
+/** `isDedicated` means that the project has nothing else to run. */
+export function findDeclaredManagers(
+  compose: ComposeFiles,
+  project: Project,
+): { readonly managers: readonly Manager[]; readonly isDedicated: boolean } {
+  const variables = compose.readProjectVariables(project);
+  const getImage = (service: YamlMap): string => substituteVariables(String(service.image ?? ''), variables);
+  const services = [...compose.listServices(project)];
+  const managers = services.flatMap(([name, service]): Manager[] => {
+    const found = identify(getImage(service));
+    const settings = JSON.stringify([service.command, service.environment]);
+    return found && !MONITOR_ONLY.test(settings) ? [{ ...found, stack: getProjectId(project), name }] : [];
+  });
+  const isPart = ([name, service]: (typeof services)[number]): boolean =>
+    managers.some((manager) => manager.name === name) || COMPANION.test(getImageName(getImage(service)));
+  return { managers, isDedicated: managers.length > 0 && services.every(isPart) };
+}
+
+/** The managers that run on an engine without being one of `declared`. */
+export function findRunningManagers(
+  surveys: readonly EngineSurvey[],
+  declared: readonly Manager[],
+): readonly Manager[] {
+  return surveys.flatMap(({ node, workloads }) =>
+    workloads.flatMap(({ name, image, isRunning }): Manager[] => {
+      const found = isRunning ? identify(image) : null;
+      if (!found || declared.some(({ tool }) => tool === found.tool)) return [];
+      return [{ ...found, stack: null, name: `${name} on ${node}` }];
+    }),
+  );
+}

@@ -1,0 +1,52 @@
+// The last corrections to the projects before they are written: what must not start by itself, and what must not be copied.
+import { LOCAL_NODE } from '../state/placement.ts';
+import type { ComposeFiles } from './compose-files.ts';
+import { findDeclaredManagers } from './managers.ts';
+import { getProjectId, type Note, type Project } from './project.ts';
+import { isSecretVariable } from './variables.ts';
+
+/** `answered` are the nodes whose engines listed their projects. */
+export const isAbsent = ({ isOnEngine, node = LOCAL_NODE }: Project, answered: readonly string[]): boolean =>
+  !isOnEngine && answered.includes(node);
+
+/** An adoption starts nothing that does not run. If no project runs, these hosts are new, and all are meant to start. */
+export function suspendUnwanted(
+  compose: ComposeFiles,
+  projects: readonly Project[],
+  answered: readonly string[],
+): readonly Project[] {
+  const isAdoption = projects.some(({ isOnEngine }) => isOnEngine);
+  return projects.map((project) => {
+    if (project.origin === 'stack' || project.suspended) return project;
+    const { managers, isDedicated } = findDeclaredManagers(compose, project);
+    if (isDedicated) return { ...project, suspended: `it runs ${managers[0]?.tool}, which would fight with Windlass` };
+    return isAdoption && isAbsent(project, answered) ? { ...project, suspended: 'it does not run' } : project;
+  });
+}
+
+export function removeSecrets(projects: readonly Project[]): {
+  readonly projects: readonly Project[];
+  readonly notes: readonly Note[];
+} {
+  const notes: Note[] = [];
+  const cleaned = projects.map((project): Project => {
+    const { vars = {}, ...rest } = project;
+    const secrets = Object.keys(vars).filter((name) => isSecretVariable(name, String(vars[name])));
+    if (project.origin === 'stack' || secrets.length === 0) return project;
+    const text = `values that look like secrets were not copied into \`vars\`: ${secrets.join(', ')}`;
+    notes.push({ stack: getProjectId(project), text });
+    const kept = Object.entries(vars).filter(([name]) => !secrets.includes(name));
+    return kept.length > 0 ? { ...rest, vars: Object.fromEntries(kept) } : rest;
+  });
+  return { projects: cleaned, notes };
+}
+
+/** Turns Komodo's `after` into `dependsOn`. A suspended stack never becomes Ready, so nothing waits for one. */
+export function linkDependencies(projects: readonly Project[]): readonly Project[] {
+  return projects.map((project) => {
+    const dependsOn = projects
+      .filter(({ resource = '', suspended }) => project.after?.includes(resource) && !suspended)
+      .map(({ name, node = LOCAL_NODE }) => (node === project.node ? name : `${name}@${node}`));
+    return dependsOn.length > 0 ? { ...project, dependsOn } : project;
+  });
+}
