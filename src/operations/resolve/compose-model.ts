@@ -132,5 +132,5 @@ async function checkServices(resolution: Resolution, model: string): Promise<voi
       help: 'declare a service, or set COMPOSE_PROFILES in the `.env` beside the Compose file',
     });
   const errors = await Promise.all(checkMountTargets(model).map((finding) => locateKey(resolution, finding)));
-  if (errors.length > 0) throw resolution.invalid(...errors);
+  for (const error of errors) resolution.block(error);
 }

@@ -28,7 +28,8 @@ function maskField(node: unknown, path: string): void {
   if (typeof node !== 'object' || node === null) return;
   const object = node as Record<string, unknown>;
   if (path in object) {
-    if (typeof object[path] !== 'object') object[path] = '(secret)';
+    // An empty value hides nothing, and a mask would make a missing password look present.
+    if (typeof object[path] !== 'object' && object[path] !== '') object[path] = '(secret)';
     return;
   }
   for (let dot = path.indexOf('.'); dot > 0; dot = path.indexOf('.', dot + 1))
