@@ -163,7 +163,7 @@ export function formatInitReport(report: InitReport): string {
     ...formatSection(
       'Missing values',
       listMissing(false),
-      'create the files in this checkout; set variables in a .env beside the Compose file, or under `vars` in fleet.yaml',
+      'create the files in this checkout; set variables in a .env beside the Compose file, or under `vars` in fleet.yaml; for a stack that runs, `windlass stack save-values STACK` copies them from its containers',
     ),
     ...formatSection(
       'Encrypted with SOPS',

@@ -13,7 +13,8 @@ export const substituteVariables = (text: string, variables: Variables): string 
 
 const SECRET_NAME = /pass(?:word|wd|phrase)?$|password|pwd$|secret|token$|(?<!pub_?|public_?)key$|salt$|credential/i;
 /** A switch, a small number, a path or a reference into a secret store. */
-const PLAIN_VALUE = /^(?:true|false|yes|no|\d{0,3})$|^(?:\.{0,2}\/[\w./-]+|(?:op|ref\+\w+):\/\/.*)$/i;
+const PLAIN_VALUE =
+  /^(?:true|false|yes|no|\d{0,3})$|^(?:\.{0,2}\/[\w./-]+|(?:op|pass|infisical|bws|ref\+\w+):\/\/.*)$/i;
 const URL_WITH_PASSWORD = /:\/\/[^\s/@]*:[^\s/@]+@/;
 
 /** Such a value is not copied, even from a committed file, so that removing it there removes it from the repository. */

@@ -87,8 +87,7 @@ describe('discovery', () => {
 
   it('warns of other managers, and suspends a project that runs nothing else', () => {
     const { managers, suspended } = init({
-      'komodo/compose.yaml':
-        'services: { core: { image: "ghcr.io/moghtech/komodo-core:$TAG" }, db: { image: mongo } }',
+      'komodo/compose.yaml': 'services: { core: { image: "ghcr.io/moghtech/komodo-core:$TAG" }, db: { image: mongo } }',
       'media/compose.yaml': `${WEB}  updater: { image: containrrr/watchtower:1 }`,
       'watch/compose.yaml': 'services: { watch: { image: containrrr/watchtower, command: --monitor-only } }',
     });
