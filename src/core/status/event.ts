@@ -37,6 +37,7 @@ export type EventReason =
   | 'Request'
   | 'Restored'
   | 'Resumed'
+  | 'RetiredMarkFailed'
   | 'RetentionTightened'
   | 'StatusPublished'
   | 'StatusPublishFailed'

@@ -6,6 +6,7 @@ import { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import { formatRetiredLabels, toRetiredVolumeName } from '../../core/state/retired-mark.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
+import { publishEvent } from '../../state/event-bus.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { isMovedHold } from './request-holds.ts';
 
@@ -24,27 +25,45 @@ export function listOutdatedMarks({ store, state }: Records): readonly string[] 
   );
 }
 
-/** Makes the marks on the node of `deps` follow the holds. It makes no call if they do. */
+/** The stacks whose failed mark this process has reported, so that each resync does not repeat the event. */
+const reported = new WeakMap<Records['state'], Set<string>>();
+
+/**
+ * Makes the marks on the node of `deps` follow the holds, and makes no call if they do. The hold alone keeps the copy
+ * down, so a failure is reported, stops nothing, and is retried by the next call.
+ */
 export async function updateRetiredMarks(deps: Dependencies, node: string, signal: AbortSignal): Promise<void> {
+  for (const stack of listOutdatedMarks(deps).filter((stack) => getNodeName(stack) === node))
+    try {
+      await updateMark(deps, stack, signal);
+    } catch (error) {
+      if (!(error instanceof Fault) || signal.aborted) throw error;
+      const known = reported.get(deps.state) ?? new Set<string>();
+      if (known.has(stack)) continue;
+      reported.set(deps.state, known.add(stack));
+      const message = `cannot record on node ${node} whether the stack has moved away: ${error.message}`;
+      publishEvent(deps, { stack, level: 'warning', reason: 'RetiredMarkFailed', message, revision: '' });
+    }
+}
+
+async function updateMark(deps: Dependencies, stack: string, signal: AbortSignal): Promise<void> {
   const { store, state, clock, payloads, redact } = deps;
   if (!payloads) return;
-  for (const stack of listOutdatedMarks(deps).filter((stack) => getNodeName(stack) === node)) {
-    const name = toRetiredVolumeName(getProjectName(stack));
-    const hold = store.holds(stack).find(isRetiring);
-    const known = state.stack.retiredMarks.get(stack);
-    // The labels of a volume cannot change, so an earlier mark has to go first.
-    await payloads.removeVolume(name, signal);
-    // The ID stays, so that an observation from before the removal does not bring a lifted hold back.
-    const id = known && (known.reason !== null || !hold) ? known.id : clock.id();
-    state.stack.retiredMarks.put(stack, { id, reason: null });
-    if (!hold) continue;
-    const labels = formatRetiredLabels({ ...hold, id, reason: redact(hold.reason) });
-    await payloads.createVolume({ kind: 'volume', name, labels }, signal).catch((error: unknown) => {
-      // Another process has just added the mark.
-      if (!(error instanceof Fault) || error.code !== 'PAYLOAD_EXISTS') throw error;
-    });
-    state.stack.retiredMarks.put(stack, { id, reason: hold.reason });
-  }
+  const name = toRetiredVolumeName(getProjectName(stack));
+  const hold = store.holds(stack).find(isRetiring);
+  const known = state.stack.retiredMarks.get(stack);
+  // The labels of a volume cannot change, so an earlier mark has to go first.
+  await payloads.removeVolume(name, signal);
+  // The ID stays, so that an observation from before the removal does not bring a lifted hold back.
+  const id = known && (known.reason !== null || !hold) ? known.id : clock.id();
+  state.stack.retiredMarks.put(stack, { id, reason: null });
+  if (!hold) return;
+  const labels = formatRetiredLabels({ ...hold, id, reason: redact(hold.reason) });
+  await payloads.createVolume({ kind: 'volume', name, labels }, signal).catch((error: unknown) => {
+    // Another process has just added the mark.
+    if (!(error instanceof Fault) || error.code !== 'PAYLOAD_EXISTS') throw error;
+  });
+  state.stack.retiredMarks.put(stack, { id, reason: hold.reason });
 }
 
 /** Restores the hold from a mark that the state does not know. One that it knows was lifted on purpose. */

@@ -99,7 +99,7 @@ export async function reviewDeploy(deps: Dependencies, evaluated: EvaluatedStack
     stack: name,
     before,
     after,
-    // A shared folder that another project also writes to is still this project's to keep.
+    // A takeover must keep even a mount that another project shares.
     others: applied === null ? [] : listOtherUses(desired, index),
     locate: createLocator(deps, index),
     isRelevant,

@@ -36,6 +36,18 @@ describe('deploys', () => {
     expect(all.delivered[0]?.message).toContain(subject);
   });
 
+  it('names the data that a deploy leaves behind', async () => {
+    const mount = (volume: string) => ({
+      [SHOP]: `services: { db: { image: windlass-test/web:1, volumes: ["${volume}:/data"] } }\nvolumes: { ${volume}: {} }`,
+    });
+    await deploy(mount('one'));
+    fleet.push(mount('two'));
+    await fleet.wait(6_000);
+    expect(all.delivered.filter(({ topic }) => topic === 'data')).toMatchObject([
+      { status: 'notice', level: 'warning', reason: 'VolumeLeft', message: expect.stringContaining('shop_one') },
+    ]);
+  });
+
   it('gives one failure and one recovery for ten different failures across a restart', async () => {
     const errors = fleet.addReceiver('errors', { levels: ['error'] });
     const info = fleet.addReceiver('info', { levels: ['info'] });

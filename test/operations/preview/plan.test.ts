@@ -1,4 +1,6 @@
 // The plan of an open pull request, on the simulated engine.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import type { PlanReport } from '../../../src/core/markdown/plan.ts';
 import { previewMerge } from '../../../src/operations/preview/preview-merge.ts';
@@ -74,6 +76,18 @@ it('warns about data that is left behind, and blocks a rename that loses it', as
   expect(replaced?.stacks[0]?.warnings).toEqual([expect.stringMatching(/shop_data.*shop_other/)]);
   const renamed = await previewMerge(await open({ [SHOP]: null, [BLOG]: withVolume('data') })());
   expect(renamed?.stacks[0]).toMatchObject({ outcome: 'blocked', diagnostics: [{ code: 'STACK_RENAMED' }] });
+});
+
+it('names a data folder that is left behind by its path in the repository', async () => {
+  const mount = (folder: string) => compose(`volumes: ["./${folder}:/data", "./empty-${folder}:/cache"]`);
+  const { open, sim } = await deployFleet({ [SHOP]: mount('data') });
+  const folder = join(sim.dir, 'stacks/shop/tree/stacks/shop/data');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'orders'), '42');
+  const report = await previewMerge(await open({ [SHOP]: mount('db') })());
+  expect(report?.stacks[0]?.warnings).toEqual([
+    expect.stringMatching(/^\.\/stacks\/shop\/data .* \.\/stacks\/shop\/db$/),
+  ]);
 });
 
 it('plans a stack with secrets without reading them, and confirms no guess', async () => {

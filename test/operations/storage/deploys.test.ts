@@ -152,6 +152,22 @@ it.each([
   expect(await listNamed()).toHaveLength(1);
 });
 
+it.each([
+  ['in another clone', '/etc/komodo/stacks/fleet/shop', 'adopt: true', 'PROJECT_CONFLICT'],
+  ['from a numbered folder', '/data/compose/7', 'adopt: true', 'PROJECT_CONFLICT'],
+  ['from another folder', '/srv/blog', 'adopt: true', undefined],
+  ['in another clone, without adopt', '/srv/fleet/shop', '', undefined],
+])('tells whether a project that runs %s is the new stack', async (_name, folder, settings, code) => {
+  const { sim, planStack } = await deployFleet({ 'site/compose.yaml': `services:\n  web: { ${IMAGE} }\n` });
+  const compose = { project: 'live', service: 'db', 'config-hash': 'h', 'project.working_dir': folder };
+  const labels = Object.fromEntries(
+    Object.entries(compose).map(([key, value]) => [`com.docker.compose.${key}`, value]),
+  );
+  sim.world.addExternalContainer('live-db-1', { image: 'windlass-test/busybox:1', labels });
+  sim.source.push({ ...mount('one:/data'), ...declare(settings) });
+  expect(await planStack('shop')).toMatchObject(code ? { code } : { state: 'install' });
+});
+
 it('makes no more engine calls for a no-op plan and a resync than for a stack without storage', async () => {
   const listCalls = async (volumes: string, later: string): Promise<string[]> => {
     const { sim, run, converge } = await deployShop(mount(volumes));
