@@ -39,9 +39,8 @@ export function listRequiredImages(
   const build = new Set<DesiredService>();
   const requireImage = (service: DesiredService, image: string, builder: DesiredService | undefined): void => {
     const local = findObservedImage(index, image);
-    if (builder) {
-      if (local?.labels[LABELS.build] !== builder.build?.digest) build.add(builder);
-    } else if (!local && service.pullPolicy === 'never')
+    if (builder) build.add(builder);
+    else if (!local && service.pullPolicy === 'never')
       throw new Fault('IMAGE_MISSING', `image ${image} is not on the engine and its pull_policy is never`, {
         data: { image, service: service.name },
       });
@@ -58,11 +57,22 @@ export function listRequiredImages(
       if (builder || !findObservedImage(index, image)) requireImage(service, image, builder);
     }
   }
+  return { pull, build: listOutdatedBuilds(desired, build, index) };
+}
+
+/** Lists those of the `builders` and of their bases whose tag does not point to a build of the current inputs. */
+export function listOutdatedBuilds(
+  desired: Desired,
+  builders: Iterable<DesiredService>,
+  index: ObservedIndex,
+): DesiredService[] {
+  const isOutdated = ({ image, build }: DesiredService): boolean =>
+    findObservedImage(index, image)?.labels[LABELS.build] !== build?.digest;
+  const outdated = new Set([...builders].filter(isOutdated));
   // Iterating over a set also visits what is added meanwhile.
-  for (const service of build)
-    for (const base of desired.services)
-      if (service.build?.bases?.includes(base.name)) requireImage(base, base.image, base);
-  return { pull, build: [...build] };
+  for (const { build } of outdated)
+    for (const base of desired.services) if (build?.bases?.includes(base.name) && isOutdated(base)) outdated.add(base);
+  return [...outdated];
 }
 
 /** Groups builds so that each follows its bases. Compose would build them all at once, and `FROM` would find an old image. */

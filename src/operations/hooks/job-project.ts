@@ -1,12 +1,11 @@
 // Prepares the project that a job inherits from. The deploy has done that unless the job's service gets no container,
 // because its profile is not enabled or it has no replicas.
-import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { findBuilder } from '../../core/images/pins.ts';
+import { listOutdatedBuilds } from '../../core/images/required-images.ts';
 import type { Model } from '../../core/state/desired.ts';
-import { LABELS } from '../../core/state/labels.ts';
 import type { JobProject } from '../../hooks/engine-ports.ts';
 import type { OperationContext } from '../context.ts';
-import { recordBuiltImages } from '../images/built-images.ts';
+import { buildServices } from '../images/build-services.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
 import { writePlaintext } from '../sops/plaintext.ts';
 import type { HookSubject } from './load-revision.ts';
@@ -27,9 +26,11 @@ export async function prepareJobProject(
   // A migration must run the very image that the servers get, which may not be the one that the tag points to.
   const server = desired.services.find((service) => service.replicas > 0 && service.image === image);
   if (server) return { ...project, model: copyImage(deployed.model, server.name, project.model, name) };
-  // A build needs the declared names of the images.
+  const builder = desired.swarm ? undefined : findBuilder(project.desired, image);
+  const outdated = builder ? listOutdatedBuilds(project.desired, [builder], await ctx.observer.observe('known')) : [];
+  if (outdated.length === 0) return project;
   const model = active ? await (resolved.unpinned ?? resolved).model(signal) : project.model;
-  await buildImage(ctx, { ...project, model }, image, signal);
+  await buildServices(ctx, { stack, desired: project.desired, model }, outdated, { signal, note: () => {} });
   return project;
 }
 
@@ -40,18 +41,4 @@ function copyImage(from: Model, server: string, to: Model, service: string): Mod
   if (!image || image === project.services[service]?.image) return to;
   project.services[service] = { ...project.services[service], image };
   return { ...to, text: JSON.stringify(project) };
-}
-
-async function buildImage(
-  { deps, observer }: OperationContext,
-  { desired, model }: JobProject,
-  image: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const builder = desired.swarm ? undefined : findBuilder(desired, image);
-  if (!builder) return;
-  if (findObservedImage(await observer.observe('known'), image)?.labels[LABELS.build] === builder.build?.digest) return;
-  const { stack, project, projectDir } = desired;
-  await deps.engine.build({ project, projectDir, model, services: [builder.name], signal });
-  recordBuiltImages(deps, stack, [image], await observer.observe('known'));
 }

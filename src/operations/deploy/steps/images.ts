@@ -4,10 +4,11 @@ import type { RequiredImages } from '../../../core/images/required-images.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step, StepContext } from '../../../engine/step.ts';
 import { determineDeployOperation } from '../../hooks/due-phases.ts';
+import { buildServices } from '../../images/build-services.ts';
 import { recordPulledImages } from '../../images/pulled-images.ts';
 import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
-import { buildServices, keepUnchangedBuilds, readRunningBuilds } from '../build.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, setEvaluation } from '../deploy-run.ts';
+import { keepUnchangedBuilds, readRunningBuilds } from '../unchanged-builds.ts';
 
 const DEADLINE_MS = 30 * 60_000;
 
@@ -81,18 +82,22 @@ export function buildImages(run: DeployRun): Step<DeployTarget> {
     async execute(ctx, { payload }) {
       const { evaluated, needs } = await checkImages(run, ctx, payload.stack);
       const stackCtx = run.ctx.forStack(evaluated.stack);
+      const build = async ({ stack, resolved }: EvaluatedStack, services: RequiredImages['build']): Promise<void> => {
+        const model = await (resolved.unpinned ?? resolved).model(ctx.signal);
+        await buildServices(stackCtx, { stack, desired: resolved.desired, model }, services, ctx);
+      };
       const release = await run.worker?.acquire(ctx.signal);
       try {
         const before = await readRunningBuilds(stackCtx, evaluated, needs.build, ctx.signal);
-        await buildServices(stackCtx, evaluated, needs.build, ctx);
+        await build(evaluated, needs.build);
         const kept = await keepUnchangedBuilds(stackCtx, payload.stack, before, ctx.signal);
         if (kept.length === 0) return;
         ctx.note(`keeping ${kept.join(', ')}: the new build is identical`);
         const reduced = await stackCtx.evaluator.keepBuilds(evaluated, kept, ctx.signal);
         reduceDeploy(run, ctx, reduced);
         // A kept image that the engine has deleted is built once more if a new container needs it.
-        const { build } = run.ctx.runtimeFor(reduced.stack).listRequiredImages(reduced, new Set());
-        if (build.length > 0) await buildServices(stackCtx, reduced, build, ctx);
+        const { build: lost } = run.ctx.runtimeFor(reduced.stack).listRequiredImages(reduced, new Set());
+        if (lost.length > 0) await build(reduced, lost);
       } finally {
         release?.();
       }

@@ -12,6 +12,7 @@ import { addGenerationCopies } from '../../../state/data-generations.ts';
 import { TrackedFiles } from '../inputs/tracked-files.ts';
 import { isOnOwnNode, type Resolution } from '../resolution.ts';
 import { fingerprintSecrets } from '../secrets.ts';
+import { refreshStoreSecrets } from '../store-secrets.ts';
 import { type DigestSecrets, digestBuilds } from './build-digests.ts';
 import { RevisionFiles } from './revision-files.ts';
 
@@ -130,18 +131,20 @@ async function keepFormerDigests(
 
 /** Secrets that Windlass mints count by their reference, so that the digest is known before they exist. */
 async function digestBuildSecrets(
-  { deps, snapshot, secretUse }: Resolution,
-  { salt }: ProjectContext,
+  resolution: Resolution,
+  { salt, inputDigest }: ProjectContext,
   model: ComposeJson,
   build: ComposeJson,
   { secrets, lookup }: Variables,
 ): Promise<string | null> {
+  const { deps, snapshot, secretUse, storeSecrets } = resolution;
   const names: string[] = (build.secrets ?? []).flatMap(
     ({ source }: ComposeJson) => model.secrets?.[source]?.environment ?? [],
   );
   const values = names.map((name) => lookup(name) ?? null);
   const refs = secretUse === 'closed' ? [] : findTokens(JSON.stringify([build, values]));
-  const supplied = secrets.filter(({ ref, policy }) => policy === null && refs.includes(ref));
+  const supplied = [...secrets, ...storeSecrets].filter(({ ref, policy }) => policy === null && refs.includes(ref));
   if (values.length + supplied.length === 0) return null;
+  await refreshStoreSecrets(resolution, supplied, inputDigest);
   return digestParts(salt, JSON.stringify([values, await fingerprintSecrets(deps, snapshot.listing, supplied, salt)]));
 }
