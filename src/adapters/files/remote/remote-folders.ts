@@ -1,5 +1,5 @@
 // The Files port for a node on another host. The controller keeps a copy of each project folder's tracked files, from
-// which the Compose client reads build contexts and env files. Only the node's files count for drift and conflicts.
+// which the Compose client reads env files and seccomp profiles. Only the node's files count for drift and conflicts.
 import { dirname, join, relative, resolve } from 'node:path';
 import { parseLine } from '../../../core/state/file-record.ts';
 import type { ChangedFile, FileConflict, Files, FilesInput, Written } from '../../../ports/files.ts';
