@@ -25,6 +25,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { validateHooks } from '../hooks/validate-references.ts';
 import { pinResolved } from '../images/pin-model.ts';
 import { dropRecordedUpdates, selectStackImages } from '../images/stack-images.ts';
+import { listLostSources } from '../mounted-files/lost-sources.ts';
 import { loadOwnership } from '../mounted-files/ownership.ts';
 import type { ResolvedStack } from '../mounted-files/stack-mounts.ts';
 import { type EvaluatedStack, listChangedStacks, type StackEvaluation } from '../resolve/evaluated-stack.ts';
@@ -330,7 +331,7 @@ export class StackEvaluator {
       attempted: attempt !== null,
       isReverting: hasPartialDeploy(attempt, desired.digest, images.updates),
       declaredServices: stack.declaredServices,
-      edited: await this.listEditedFiles({ stack, snapshot, resolved }),
+      edited: await this.listEditedFiles({ stack, snapshot, resolved, index }),
       reloaded: listReloadMounts(desired) ? (state.stack.reloadedMounts.get(stack.name) ?? undefined) : undefined,
     };
     const comparison = this.#node.runtime(stack.runtime).compare(input);
@@ -354,7 +355,7 @@ export class StackEvaluator {
   }
 
   /** Lists the mounted files that were edited since Windlass wrote them, except those that will be rewritten anyway. */
-  async listEditedFiles(subject: ResolvedStack): Promise<readonly string[]> {
+  async listEditedFiles(subject: ResolvedStack & Pick<EvaluatedStack, 'index'>): Promise<readonly string[]> {
     const stack = subject.stack.name;
     const { desired } = subject.resolved;
     const mounted = desired.services.flatMap((service) =>
@@ -370,7 +371,8 @@ export class StackEvaluator {
     });
     // These files are already repaired, but their containers may still see the edited version.
     const before = state.stack.editedFiles.get(stack) ?? [];
-    return [...new Set([...current, ...before, ...(await findDamagedPlaintext(this.#deps, desired))])];
+    const lost = await listLostSources(this.#deps, desired, mounted, subject.index);
+    return [...new Set([...current, ...before, ...lost, ...(await findDamagedPlaintext(this.#deps, desired))])];
   }
 }
 

@@ -122,6 +122,21 @@ describe("Windlass's own containers", () => {
   });
 });
 
+it.each([
+  ['keeps', false],
+  ['recreates', true],
+])('%s a container after a loss of the state, if the loss of its mounted folder is %s', async (_, losesFiles) => {
+  sim.source.push({ 'shop/conf/main.conf': 'one' });
+  push({ web: { volumes: ['./conf:/conf:ro'] } });
+  await sim.apply();
+  const { id } = sim.world.container('shop-web-1');
+  if (losesFiles) rmSync(join(sim.dir, 'stacks'), { recursive: true });
+  loseState();
+  expect((await sim.apply())?.failures.size).toBe(0);
+  expect(sim.world.container('shop-web-1').id !== id).toBe(losesFiles);
+  expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [] } }]);
+});
+
 it('counts only removed and replaced settings of a Swarm service as lost', () => {
   const spec = (container: object) => ({
     Name: 'web',
