@@ -21,12 +21,13 @@ export async function waitFor<T>(
   guarantee: Guarantee,
   expectation: string,
   probe: () => Promise<T | false | null | undefined>,
+  boundMs = BOUND_MS,
 ): Promise<T> {
-  const deadline = performance.now() + BOUND_MS;
+  const deadline = performance.now() + boundMs;
   while (performance.now() < deadline) {
     const result = await probe();
     if (result) return result;
     await sleep(POLL_MS);
   }
-  throw new Violation(guarantee, `expected within ${BOUND_MS / 1000} s: ${expectation}`);
+  throw new Violation(guarantee, `expected within ${boundMs / 1000} s: ${expectation}`);
 }

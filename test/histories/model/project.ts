@@ -103,14 +103,12 @@ export function isValid(project: Project): boolean {
   );
 }
 
+/** Lists a defect twice if it leaves a deploy half done, which is where the faults are. */
 export function listDefects(project: Project, service: Service): DefectKind[] {
-  return [
-    'crash',
-    'invalid YAML',
-    service.image === 'pulled' ? 'missing image' : 'failing build',
-    ...(service.hasHealthcheck ? (['failing healthcheck', 'endless start', 'endless start'] as const) : []),
-    ...(project.hooks === 'none' ? [] : (['failing pre hook', 'failing post hook'] as const)),
-  ];
+  const late: DefectKind[] = ['crash'];
+  if (service.hasHealthcheck) late.push('failing healthcheck', 'endless start');
+  if (project.hooks !== 'none') late.push('failing pre hook', 'failing post hook');
+  return ['invalid YAML', service.image === 'pulled' ? 'missing image' : 'failing build', ...late, ...late];
 }
 
 export const drawInput = (project: Project, choices: Choices): Input => ({

@@ -8,6 +8,9 @@ import { findCondition } from '../system/windlass.ts';
 import { REMOTE_NODES } from '../system/world.ts';
 import { expectHead, push, type Scene, type Step, saveValues } from './step.ts';
 
+/** A request backs up, copies and deploys, on a remote node through dozens of helper containers. */
+const REQUEST_MS = 240_000;
+
 /** Signs and approves a request, and waits until it has run or has to stay pending. */
 async function runRequest({ world, judge, note }: Scene, ...args: readonly string[]): Promise<'done' | 'pending'> {
   const { windlass, repository } = world;
@@ -15,11 +18,16 @@ async function runRequest({ world, judge, note }: Scene, ...args: readonly strin
   const flags = ['--id', id, '--reason', 'a test', '--allow-unknown', '--approve', '--yes'];
   await windlass.runIn(repository.path, 'request', ...args, ...flags);
   await world.noteCommit();
-  const snapshot = await waitFor('G5', `the request to ${args[0]} ends`, async () => {
-    await judge.records.checkSingleCopy();
-    const { snapshot } = (await windlass.call('GET', `requests/${id}`)) ?? {};
-    return (['succeeded', 'failed'].includes(snapshot?.state) || snapshot?.reason === 'waits') && snapshot;
-  });
+  const snapshot = await waitFor(
+    'G5',
+    `the request to ${args[0]} ends`,
+    async () => {
+      await judge.records.checkSingleCopy();
+      const { snapshot } = (await windlass.call('GET', `requests/${id}`)) ?? {};
+      return (['succeeded', 'failed'].includes(snapshot?.state) || snapshot?.reason === 'waits') && snapshot;
+    },
+    REQUEST_MS,
+  );
   if (snapshot.state === 'succeeded') return 'done';
   if (snapshot.state === 'failed') throw new Violation('G5', `the request failed: ${snapshot.detail}`);
   note(`stays pending, so withdraw it (${snapshot.detail})`);
