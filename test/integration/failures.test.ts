@@ -134,7 +134,7 @@ describe('failures during apply', () => {
     const refused = await fleet.windlass('apply', '--yes');
     expect(refused.out).toContain(`${from}/data (not in git: db) would be replaced by ${to}/data`);
     expect(refused.out).toContain(`${from}/acme.json (not in git: acme.json)`);
-    expect(refused.out).not.toContain(`${from}/motd`);
+    expect(refused.out).not.toContain(`${from}/motd (not in git`);
     expect([refused.code, containersOf(name)]).toEqual([1, before]);
     mkdirSync(to, { recursive: true });
     for (const path of ['data', 'acme.json']) renameSync(join(from, path), join(to, path));

@@ -6,6 +6,7 @@ import { normalizeImageTag } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { formatStackId, getNodeName } from '../../core/state/stack-id.ts';
+import { listContainerUses } from '../../core/storage/uses.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import { isDeclared } from '../../state/undeclared-stacks.ts';
 import type { Dependencies } from '../dependencies.ts';
@@ -25,6 +26,8 @@ export function checkOtherName(deps: Dependencies, evaluated: EvaluatedStack): F
     const containers = listProjectContainers(index, other);
     const id = formatStackId(other, getNodeName(name));
     if (other === '' || !isSameProject(deps, evaluated, containers)) continue;
+    // A copy of a project without storage neither misses data nor writes to it.
+    if (!listContainerUses(containers, index, { node: getNodeName(name) }).some((use) => use.isWritable)) continue;
     if (isDeclared(snapshot.fleet, id) || isInInventory(deps, id)) continue;
     return new Fault(
       'PROJECT_CONFLICT',

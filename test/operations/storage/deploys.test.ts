@@ -155,6 +155,7 @@ it.each([
 it.each([
   ['in another clone', '/etc/komodo/stacks/fleet/shop', 'adopt: true', 'PROJECT_CONFLICT'],
   ['from a numbered folder', '/data/compose/7', 'adopt: true', 'PROJECT_CONFLICT'],
+  ['without storage', '/srv/stateless/shop', 'adopt: true', undefined],
   ['from another folder', '/srv/blog', 'adopt: true', undefined],
   ['in another clone, without adopt', '/srv/fleet/shop', '', undefined],
 ])('tells whether a project that runs %s is the new stack', async (_name, folder, settings, code) => {
@@ -164,6 +165,8 @@ it.each([
     Object.entries(compose).map(([key, value]) => [`com.docker.compose.${key}`, value]),
   );
   sim.world.addExternalContainer('live-db-1', { image: 'windlass-test/busybox:1', labels });
+  const mounts = [{ kind: 'volume', name: 'live_one', source: '', destination: '/data' }];
+  if (!folder.includes('stateless')) Object.assign(sim.world.container('live-db-1').spec, { mounts });
   sim.source.push({ ...mount('one:/data'), ...declare(settings) });
   expect(await planStack('shop')).toMatchObject(code ? { code } : { state: 'install' });
 });
