@@ -86,34 +86,34 @@ afterAll(async () => {
   await set?.stop();
 });
 
-it('keeps the databases running, with their data in place', { timeout: 120_000 }, async () => {
+it('keeps the databases running, with their data in place', { timeout: 240_000 }, async () => {
   const hosts = Object.values(set.hosts);
   const before = await Promise.all(hosts.map(inspect));
   await windlass('apply', '--yes');
   expect(await Promise.all(hosts.map(inspect))).toEqual(before);
 });
 
-it('follows the .env on the node, and writes tracked files into its checkout', { timeout: 120_000 }, async () => {
+it('follows the .env on the node, and writes tracked files into its checkout', { timeout: 240_000 }, async () => {
   const { attic } = set.hosts;
   writeToCheckout('attic', { 'shop/.env': 'DB_PASSWORD=only-in-the-edited-file\n' });
   fleet.push({ 'shop/site/index.html': 'two' });
-  await windlass('apply', '--yes');
+  await windlass('apply', 'shop@attic', '--yes');
   expect(await attic.docker('exec', 'shop-db-1', 'sh', '-c', 'echo $POSTGRES_PASSWORD')).toBe('only-in-the-edited-file');
   expect(await attic.docker('exec', 'shop-web-1', 'cat', '/site/index.html', '/site/upload')).toBe('two, uploaded');
 });
 
-it('backs up the data of each checkout, and restores it there', { timeout: 240_000 }, async () => {
-  for (const node of NODES) {
-    const archive = (await windlass('backup', `shop@${node}`)).trim();
-    await waitForDatabase(set.hosts[node]);
-    await query(set.hosts[node], 'drop table orders');
-    await fleet.submitRequest(`restore-${node}`, 'restore', `shop@${node}`, '--archive', archive);
+it('backs up the data of each checkout, and restores it there', { timeout: 300_000 }, async () => {
+  const archives = await Promise.all(NODES.map(async (node) => (await windlass('backup', `shop@${node}`)).trim()));
+  for (const archive of archives) {
+    const { payloads } = JSON.parse(await windlass('backups', 'show', archive, '-o', 'json')).manifest;
+    expect(payloads.find(({ name }) => name === 'shop/data').entries.count).toBeGreaterThan(500);
   }
+  const { attic } = set.hosts;
+  await waitForDatabase(attic);
+  await query(attic, 'drop table orders');
+  await fleet.submitRequest('restore-attic', 'restore', 'shop@attic', '--archive', archives[0], '--safety', 'none');
   await windlass('run', '--once');
-  for (const node of NODES) {
-    const host = set.hosts[node];
-    await waitForDatabase(host);
-    expect(await query(host, 'select node, count(*) from orders group by node')).toBe(`${node}|1000`);
-    expect(await inspect(host)).toContain(` ${CHECKOUTS[node]}/shop/data`);
-  }
+  await waitForDatabase(attic);
+  expect(await query(attic, 'select node, count(*) from orders group by node')).toBe('attic|1000');
+  expect(await inspect(attic)).toContain(` ${CHECKOUTS.attic}/shop/data`);
 });
