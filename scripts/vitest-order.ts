@@ -10,6 +10,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/nodes-move': 240,
   'integration/dashboard': 160,
   'integration/nodes-data': 150,
+  'integration/nodes-adopt': 120,
   'integration/nodes': 150,
   'integration/gitea-recovery': 150,
   'integration/runtime-contract': 140,
