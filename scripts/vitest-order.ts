@@ -8,6 +8,7 @@ const SECONDS: Readonly<Record<string, number>> = {
   'integration/install': 350,
   'integration/pull-request-restore': 240,
   'integration/nodes-move': 240,
+  'integration/storage-table': 180,
   'integration/dashboard': 160,
   'integration/nodes-data': 150,
   'integration/nodes-adopt': 120,

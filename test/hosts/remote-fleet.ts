@@ -1,9 +1,9 @@
 // A temporary fleet whose nodes are test hosts: a repository with signers, a windlass.yaml, the CLI and a controller.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import type { Condition } from '../../src/core/status/condition.ts';
 import { SigningFixture } from '../cli/signing-fixture.ts';
 import { type CommandOutput, until } from '../e2e/fleet.ts';
@@ -21,12 +21,22 @@ export class RemoteFleet {
   log = '';
   #controller: ChildProcess | null = null;
 
-  constructor(nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string; readonly overlay?: string }>>) {
+  constructor(
+    nodes: Readonly<Record<string, NodeSettings & { readonly ip?: string; readonly overlay?: string }>>,
+    settings: object = {},
+  ) {
     const url = this.#clone.file('fleet.git');
     this.#clone.sh('git', 'init', '-q', '--bare', '-b', 'main', url);
     this.#clone.git('remote', 'add', 'origin', url);
-    const config = { apiVersion: 'windlass/v1', kind: 'Controller', state: this.state, nodes };
+    const config = { apiVersion: 'windlass/v1', kind: 'Controller', state: this.state, nodes, ...settings };
     writeFileSync(this.#clone.file('windlass.yaml'), stringify({ ...config, sources: [{ url, poll: '1s' }] }));
+  }
+
+  /** Adds keys to sections of windlass.yaml. */
+  configure(sections: Readonly<Record<string, object>>): void {
+    const config = parse(readFileSync(this.#clone.file('windlass.yaml'), 'utf8'));
+    for (const [name, keys] of Object.entries(sections)) config[name] = { ...config[name], ...keys };
+    writeFileSync(this.#clone.file('windlass.yaml'), stringify(config));
   }
 
   /** Writes, commits and pushes; a null text removes the path. Returns the commit. */

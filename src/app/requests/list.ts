@@ -33,6 +33,8 @@ export interface RequestView {
   readonly discards: readonly Discard[] | null;
   /** The request's archives that leave out data. Only present if there are any and it is queried by ID. */
   readonly partial?: readonly PartialArchive[];
+  /** What a pending move or clone will do with each mount, or why it waits. Only present if it is queried by ID. */
+  readonly storage?: readonly string[];
   /** The results of the request's work so far. */
   readonly items: readonly RequestProgressItem[];
   /** The reasons that the signers gave. They are only included when the request is queried by ID. */
@@ -62,7 +64,17 @@ export async function listRequests(
         : await readStoredDiscards(ctx, id);
     const request = only === undefined ? null : (claimed?.request ?? evaluation?.request);
     const partial = request ? await findPartialArchives(ctx, request) : [];
-    const view = { id, snapshot: trust.ledger.snapshot(id), evaluation, claimed, discards, items, said: reasons };
+    const storage = unclaimed && !evaluation?.isFinal ? await findStorage(ctx, unclaimed) : [];
+    const view = {
+      id,
+      snapshot: trust.ledger.snapshot(id),
+      evaluation,
+      claimed,
+      discards,
+      ...(storage.length > 0 && { storage }),
+      items,
+      said: reasons,
+    };
     views.set(id, partial.length > 0 ? { ...view, partial } : view);
   };
   const evaluations = new Map(trust.requests.map(({ id, evaluation }) => [id, evaluation]));
@@ -77,6 +89,12 @@ export async function listRequests(
 async function findDiscards(ctx: OperationContext, request: SignedRequest): Promise<readonly Discard[] | null> {
   const { listRequestDiscards } = await import('../../operations/requests/request-discards.ts');
   return listRequestDiscards(ctx, request, new AbortController().signal).catch(ignoreFault);
+}
+
+async function findStorage(ctx: OperationContext, request: SignedRequest): Promise<readonly string[]> {
+  const { checkRequestStorage } = await import('../../operations/requests/request-storage.ts');
+  const storage = await checkRequestStorage(ctx, request, new AbortController().signal).catch(ignoreFault);
+  return storage ? [...storage.lines, ...storage.obstacles] : [];
 }
 
 /** The archive of a finished request may have been removed. For a pending one, `discards` reports the failure. */

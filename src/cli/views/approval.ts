@@ -63,9 +63,13 @@ export function describeDataLoss(request: Request): readonly string[] {
     case 'Move':
       return [
         `${request.stack} moves to ${[request.target, request.node && `node ${request.node}`].filter(Boolean).join(' on ')}; it is stopped during the move and restarted if the move fails.`,
-        request.archive === undefined
-          ? 'Its volumes and project folders are moved after it stops. Paths in `backup.exclude` and absolute host paths are not.'
-          : `The data comes from archive ${shortenId(request.archive)}; anything written since that backup is not moved.`,
+        ...(request.archive === undefined
+          ? []
+          : [
+              `The data comes from archive ${shortenId(request.archive)}; anything written since that backup is not moved.`,
+            ]),
+        ...(request.leave ? [`It leaves this data behind: ${escapeInvisible(request.leave.join(', '))}.`] : []),
+        `The controller checks each mount, and waits while the move would leave ${request.leave ? 'other ' : ''}data behind.`,
         'The data at the old location is kept until you purge it.',
       ];
   }

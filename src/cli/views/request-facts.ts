@@ -52,7 +52,7 @@ export function formatArchiveFacts(archive: ArchiveFacts, nowMs: number): readon
 
 export interface PublishedFacts {
   readonly facts: readonly string[];
-  /** The live data that would be lost. */
+  /** The live data that would be lost, and what a move or clone does with each mount. */
   readonly losses: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -78,7 +78,7 @@ export function describePublishedRequest(
       formatDetailRow('state', summary ? formatState(summary) : 'the controller has not reported on this request yet'),
       ...(archive === null ? [] : formatArchiveFacts(archive, nowMs)),
     ],
-    losses: (summary?.discards ?? []).map(formatDiscard),
+    losses: [...(summary?.discards ?? []).map(formatDiscard), ...(summary?.storage ?? [])],
     warnings: summary?.isFinished
       ? [`the controller reports this request as ${summary.state}; a signature changes nothing`]
       : (summary?.warnings ?? (isMissing ? [`the controller lists no readable archive ${archiveId}`] : [])),

@@ -29,3 +29,11 @@ export function describeUncoveredData(manifest: Pick<Manifest, 'mounts' | 'notCa
 /** Spread this into a result. The field is absent for a complete archive. */
 export const markPartial = (manifest: Pick<Manifest, 'mounts' | 'notCaptured'>): { readonly partial?: true } =>
   describeUncoveredData(manifest).length > 0 ? { partial: true } : {};
+
+/** Describes the data that something could write to while the backup read it. */
+export const describeLiveData = ({ payloads }: Pick<Manifest, 'payloads'>): readonly string[] =>
+  payloads.flatMap(({ kind, name, live }) =>
+    live
+      ? `${kind} ${name} may hold files from different moments, because ${live.services.join(', ')} kept running`
+      : [],
+  );

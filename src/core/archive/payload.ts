@@ -21,7 +21,7 @@ export interface PayloadRecord {
   readonly undeclared?: true;
   /** The globs of the paths inside the data that the backup left out. */
   readonly exclude?: readonly string[];
-  /** Set if writers kept running during the read, with the number of files that changed meanwhile. */
+  /** Set if writers kept running during the read: the stack's services, or other containers by their names. */
   readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
   /** The blob's format. `tar` is uncompressed. */
   readonly format: 'tar+zstd' | 'raw+zstd' | 'tar';

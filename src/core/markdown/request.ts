@@ -115,12 +115,14 @@ function formatRoughAge(ms: number): string {
   return ms < DAY_MS ? 'less than a day' : plural(Math.floor(ms / DAY_MS), 'day');
 }
 
-function formatLosses({ discards, state, isFinished, kind }: RequestSummary): string | null {
+function formatLosses({ discards, storage, state, isFinished, kind }: RequestSummary): string | null {
   if (kind === null || (isFinished && state !== 'succeeded')) return null;
   if (isFinished)
     return discards?.length
       ? `**What was lost**\n\n${list(discards.map((lost) => text(formatDiscarded(lost))))}`
       : null;
+  if (storage?.length) return `**What happens to the data**\n\n${list(storage.map(text))}`;
+  if (kind === 'Move' && !storage) return '**What happens to the data** is not reported.';
   if (discards === null) return '**What will be lost** is unknown.';
   if (discards.length === 0) return 'No existing data will be lost.';
   const roundUp = (bytes: number | null) => (bytes === null ? null : 2 ** Math.max(20, Math.ceil(Math.log2(bytes))));

@@ -46,6 +46,8 @@ export interface RequestSummary {
   readonly archive: RequestedArchive | null;
   /** The live data that is lost; for a claimed request, as of the claim. Null if this is unknown. */
   readonly discards: readonly Discard[] | null;
+  /** What a pending move or clone will do with each mount. Absent for other requests, and if it cannot be checked. */
+  readonly storage?: readonly string[];
   /** What an approver should doubt, such as a missing archive or an unknown stack. Empty once the request is claimed. */
   readonly warnings: readonly string[];
   /** The results of the request's work so far. */

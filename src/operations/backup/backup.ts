@@ -2,7 +2,7 @@
 
 import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
-import { markPartial } from '../../core/archive/partial.ts';
+import { describeLiveData, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -32,6 +32,7 @@ import { createBlobWriter } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
+import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
 import { type StoredProject, storeProject } from './store-project.ts';
@@ -52,6 +53,8 @@ export interface BackupOptions {
    * post-backup hooks if it restarts the stack.
    */
   readonly move?: string;
+  /** The volume names and paths that the move does not take along. */
+  readonly skipped?: readonly string[];
 }
 
 /** Marks the post-backup phases as completed, so that they are skipped. */
@@ -170,7 +173,7 @@ async function writeArchive(
   nodeCtx: OperationContext,
   subject: HookSubject,
   isCold: boolean,
-  { signal, note = () => {}, move, purpose = 'backup', onTransfer, isFull = false }: BackupOptions,
+  { signal, note = () => {}, move, skipped, purpose = 'backup', onTransfer, isFull = false }: BackupOptions,
   onRestartFault: (fault: Fault) => void,
 ): Promise<BackupResult> {
   const { stack, resolved } = subject;
@@ -185,13 +188,9 @@ async function writeArchive(
   const settings = await resolveBackupSettings(ctx, stack, isCold);
   recordRetention(deps, stack.name, settings);
   const hostFiles = await sealHostFiles(deps, subject, signal);
-  const capture = await planCapture(ctx, subject, settings, move === undefined ? purpose : 'move', signal);
-  const { notCaptured, unmovable } = capture;
+  const capture = await planCapture(ctx, subject, settings, purpose, signal, skipped);
+  const { notCaptured } = capture;
   const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
-  if (move !== undefined && unmovable.length > 0)
-    throw new Fault('PAYLOAD_NO_WAY', `moving ${stack.name} would leave data behind: ${unmovable.join('; ')}`, {
-      data: { cure: 'mount that data by its absolute path, or keep it in a mounted folder of the project' },
-    });
   const locations = captured.map(({ source }) => source);
   await swarm?.checkSources(locations, purpose === 'safety', note);
   for (const omission of notCaptured) note(`not backed up: ${omission}`);
@@ -252,6 +251,8 @@ async function writeArchive(
       payloads,
       sources,
       modes: quiesceModes,
+      findOtherWriters: () =>
+        findOtherWriters(ctx, { desired, locations: capture.locations, findSwarmNode: swarm?.findHostname }, signal),
       reusable,
       move,
       signal,
@@ -274,11 +275,15 @@ async function writeArchive(
     const { partial } = markPartial(manifest);
     const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack.name}\`` : '';
     if (partial) note(`warning: the archive${suffix}`);
+    const unstopped = describeLiveData(manifest);
+    for (const line of unstopped) note(`warning: ${line}`);
+    // A service with `quiesce: none` keeps running on purpose.
+    const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
     publishEvent(deps, {
       stack: stack.name,
-      level: partial ? 'warning' : 'info',
+      level: partial || hasOtherWriters ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: `archive ${archive}${suffix}`,
+      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : [])].join('; '),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };

@@ -46,6 +46,8 @@ export interface ReadSourcesInput extends TransferListeners {
   readonly payloads: Payloads;
   readonly sources: readonly SourceToRead[];
   readonly modes: ReadonlyMap<string, Quiesce>;
+  /** Names the running containers outside the stack that can write to each source. */
+  readonly findOtherWriters: () => Promise<ReadonlyMap<PayloadSource, readonly string[]>>;
   /** Null if this backup neither reuses payloads nor offers its own to the next one. */
   readonly reusable: ReusablePayloads | null;
   /** The ID of a move. The services then stay stopped. */
@@ -100,6 +102,7 @@ class SourceReader {
   readonly #expectedBytes = new Map<SourceToRead, number | null>();
   readonly #records = new Map<SourceToRead, PayloadRecord>();
   #running: ReadonlySet<string> = new Set();
+  readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
   #hasDowntime = false;
   /** Resolves to the reason why a service did not come back. */
   restarting: Promise<Fault | null> = Promise.resolve(null);
@@ -136,7 +139,9 @@ class SourceReader {
         await staged.discard();
       }
       await this.#offerForReuse();
-      const records = sources.map((source) => this.#records.get(source)!);
+      // A container may have started during the read.
+      await this.#addOtherWriters();
+      const records = sources.map((source) => this.#markLive(source));
       return { result: await finish(records), records, restartFault: await this.restarting };
     } finally {
       await Promise.allSettled([this.restarting, ...this.#staged.values().map((staged) => staged.discard())]);
@@ -149,7 +154,19 @@ class SourceReader {
     const running = await this.#listRunningServices();
     this.#running = new Set(running);
     this.#hasDowntime = move === undefined && running.some((service) => (modes.get(service) ?? 'none') !== 'none');
+    await this.#addOtherWriters();
     for (const entry of sources) await this.#prepareSource(entry);
+  }
+
+  async #addOtherWriters(): Promise<void> {
+    for (const [source, names] of await this.#input.findOtherWriters())
+      this.#otherWriters.set(source, [...(this.#otherWriters.get(source) ?? []), ...names]);
+  }
+
+  #markLive(entry: SourceToRead): PayloadRecord {
+    const record = this.#records.get(entry)!;
+    const services = this.#listLiveWriters(entry);
+    return services.length > 0 ? { ...record, live: { changedFiles: 0, ...record.live, services } } : record;
   }
 
   async #prepareSource(entry: SourceToRead): Promise<void> {
@@ -284,9 +301,10 @@ class SourceReader {
     this.#records.set(entry, services.length > 0 ? { ...record, live: { services, changedFiles } } : record);
   }
 
-  #listLiveWriters({ services }: SourceToRead): string[] {
+  #listLiveWriters({ source, services }: SourceToRead): string[] {
     const { modes } = this.#input;
-    return [...new Set(services)].filter((service) => this.#running.has(service) && modes.get(service) === 'none');
+    const own = services.filter((service) => this.#running.has(service) && modes.get(service) === 'none');
+    return [...new Set([...own, ...(this.#otherWriters.get(source) ?? [])])];
   }
 
   /** The size in the last backup is the only cheap estimate for data that this process cannot see. */

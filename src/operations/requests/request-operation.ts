@@ -163,8 +163,8 @@ export async function executeRequestOperation(
   const withSafetyBackup = buildRestoreOptions(ctx, options, trigger);
   if (work.operation === 'recover') return recover(ctx, work.plan, { ...withSafetyBackup, id });
   if (work.operation !== 'restore') {
-    const archiveLive = async (stack: string, move?: string) =>
-      (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move }) })).archive;
+    const archiveLive = async (stack: string, move?: string, skipped: readonly string[] = []) =>
+      (await backup(ctx, stack, { ...options, trigger, ...(move === undefined ? {} : { move, skipped }) })).archive;
     return runClone(ctx, work.plan, { ...withSafetyBackup, id, backUpSource: archiveLive });
   }
   if (ctx.deps.state.request.restores.get(id) === null) await restore(ctx, work.plan, { ...withSafetyBackup, id });

@@ -1,7 +1,7 @@
 // Collects what approvers need to know about a request. It changes nothing, so it also serves unmerged requests.
 
 import { readManifest } from '../../core/archive/manifest.ts';
-import { describeUncoveredData } from '../../core/archive/partial.ts';
+import { describeLiveData, describeUncoveredData } from '../../core/archive/partial.ts';
 import { Fault } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
@@ -15,6 +15,7 @@ import type { Dependencies } from '../dependencies.ts';
 import { readReceiptRequest, readReceiptSignatures } from './read-receipt.ts';
 import { getStoredDiscards, listRequestDiscards } from './request-discards.ts';
 import { listRequestProgress } from './request-progress.ts';
+import { checkRequestStorage } from './request-storage.ts';
 
 export interface SummaryInput {
   readonly id: string;
@@ -45,10 +46,12 @@ export async function summariseRequest(
       if (isPending) warnings.add(error.message);
       return null;
     });
-  const archive = request && (await attempt(describeArchive(deps, request, listing)));
+  const archive = request && (await attempt(describeArchive(deps, request, listing, isPending ? warnings : new Set())));
   const discards =
     isPending && request ? await attempt(listRequestDiscards(ctx, request, signal)) : getStoredDiscards(deps, id);
   if (isPending && request) for (const warning of listMismatches(deps, request, archive)) warnings.add(warning);
+  const storage = isPending && request ? await attempt(checkRequestStorage(ctx, request, signal)) : null;
+  for (const obstacle of storage?.obstacles ?? []) warnings.add(`the request cannot run yet: ${obstacle}`);
   const signatures = receipt && (await readReceiptSignatures(receipt, anchor?.clockSkewMs ?? 0));
   const listSigners = (type: string) => signatures?.flatMap((entry) => (entry.type === type ? entry.principal : []));
   return {
@@ -68,6 +71,7 @@ export async function summariseRequest(
     mayStillSign: isPending ? (evaluation?.mayStillSign ?? []) : [],
     archive,
     discards,
+    ...(storage && { storage: storage.lines }),
     warnings: [...warnings],
     // The figures of a running transfer change constantly, and each change would be published.
     items: listRequestProgress(deps, id).filter(({ transfer }) => transfer === undefined),
@@ -79,6 +83,7 @@ async function describeArchive(
   deps: Dependencies,
   request: Request,
   listing: SummaryInput['listing'],
+  warnings: Set<string>,
 ): Promise<RequestedArchive | null> {
   if (request.kind === 'Purge' || request.archive === undefined) return null;
   const id = request.archive;
@@ -96,6 +101,8 @@ async function describeArchive(
   const uncovered = manifests.flatMap((manifest) =>
     describeUncoveredData(manifest).map((omission) => (members ? `${manifest.stack}: ${omission}` : omission)),
   );
+  for (const manifest of manifests)
+    for (const line of describeLiveData(manifest)) warnings.add(`in the archive of ${manifest.stack}, ${line}`);
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
   const sizes = (listing ?? (await archives.store.list())).map((entry) =>

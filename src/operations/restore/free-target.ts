@@ -5,6 +5,7 @@ import { describeLocation } from '../../ports/data-mover.ts';
 import type { RestorePlan } from '../../state/records/restore-plan.ts';
 import { requireArchiveTools } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
+import { findLocalData } from '../overlay/local-data.ts';
 import { locateLivePath } from './plan/archived-paths.ts';
 
 /** Describes a volume on the target's node that the arriving stack would take for its own, or returns null. */
@@ -23,7 +24,7 @@ export async function findTakenVolume(
   return taken ? `volume ${taken.name} already exists on node ${ctx.node.name}: purge or remove it first` : null;
 }
 
-/** Describes an external volume or host path that holds data and that the restore would replace, or returns null. */
+/** Describes an external volume, host path or overlay folder that holds data and that the restore would replace, or returns null. */
 export async function findTakenData(
   parent: OperationContext,
   plan: RestorePlan,
@@ -38,6 +39,10 @@ export async function findTakenData(
   for (const folder of plan.folders) {
     const { isOnHost, ...location } = await locateLivePath(deps, plan, folder);
     if (isOnHost) locations.push(location);
+    else if (plan.overlayPaths?.includes(folder.path)) {
+      const query = { location: location.path, path: folder.path, files: plan.made.files, isWritable: true };
+      if ((await findLocalData(deps, query)).length > 0) locations.push(location);
+    }
   }
   for (const location of locations) {
     const contents = await payloads.findContents(location, signal);

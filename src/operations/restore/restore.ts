@@ -18,8 +18,10 @@ import { findInterruption } from '../runtime/node-outage.ts';
 import { getRevisionVerification } from '../source/verify-revision.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { deployForRestore, evaluateForRestore } from './deploy-restored.ts';
+import { nameDroppedData, recordLiveUses } from './dropped-data.ts';
 import { finishRestore } from './finish-restore.ts';
 import { removeFirstBoot, runFirstBoot, toFirstBootName } from './first-boot.ts';
+import { pinOverlayPaths } from './plan/overlay-data.ts';
 import { rescueWrites } from './rescue-writes.ts';
 import { RestoreJournal } from './restore-journal.ts';
 import { createRestoreRecord, listProjectVolumes } from './restore-record.ts';
@@ -175,7 +177,9 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
   if (journal.record.phase === 'staged') await bootStagedData(journal, signal);
   signal.throwIfAborted();
   if (journal.record.phase === 'booted') {
+    await recordLiveUses(journal);
     const { generation } = await switchData(journal, signal);
+    await pinOverlayPaths(journal.ctx.deps, journal.plan);
     putGeneration(state, target, generation);
     journal.report('reference', 'switched to the restored data', { phase: 'switched' });
   }
@@ -201,6 +205,7 @@ async function runPhases(journal: RestoreJournal, options: RestoreOptions): Prom
       outcome: { kind: 'deployed' },
       failures: 0,
     });
+    await nameDroppedData(journal, after);
     journal.report('beside its archive', await compareWithArchive(journal, after, signal));
     journal.report(target, 'deployed and healthy', { phase: 'deployed' });
   }

@@ -13,6 +13,7 @@ import { getTreeDir } from '../stack-paths.ts';
 import { deployForRestore, evaluateWithImages } from './deploy-restored.ts';
 import { deleteUnusedCommits } from './finish-restore.ts';
 import { removeFirstBoot } from './first-boot.ts';
+import { unpinOverlayPaths } from './plan/overlay-data.ts';
 import type { RestoreJournal } from './restore-journal.ts';
 import { listProjectVolumes } from './restore-record.ts';
 import { rollBackSecrets } from './restore-secrets.ts';
@@ -32,6 +33,7 @@ export async function rollBack(journal: RestoreJournal): Promise<void> {
     if (plan.live !== null && !journal.record.switch?.undo)
       await resumeInterruptedHooks(journal.ctx, [target], { signal }).catch(() => []);
     await undoSwitch(journal, signal);
+    unpinOverlayPaths(journal.ctx.deps, plan);
     putGeneration(state, target, before.generation);
     await rollBackSecrets(journal);
     if (store.attempt(target)?.operation === 'restore') store.deleteAttempt(target);

@@ -12,6 +12,8 @@ export interface ClonePlan {
   readonly archive: string | null;
   readonly secrets: 'copy' | 'mint';
   readonly overrides: Omit<RestoreRequest, 'stack' | 'target' | 'archive' | 'secrets' | 'safety' | 'then'>;
+  /** The data that a move leaves behind on purpose. Absent if the request names none. */
+  readonly leave?: readonly string[];
   /** The digest of the deployed source stack, or null if it is not deployed. */
   readonly live: string | null;
   /** Null until there is an archive to plan from. */

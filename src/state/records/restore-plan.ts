@@ -18,6 +18,8 @@ export interface RestoreOverrides {
   readonly secrets?: 'copy' | 'mint';
   /** Isolates a drill's stack from everything except these projects, which are isolated too. */
   readonly enclosed?: readonly string[];
+  /** The target takes the stack's place on another node, so it gets the host paths and external volumes themselves. */
+  readonly isSuccessor?: true;
 }
 
 export interface RestoreRequest extends RestoreOverrides {
@@ -89,6 +91,8 @@ export interface RestorePlan {
   /** Present only for a Swarm stack. */
   readonly volumeNodes?: readonly VolumeNode[];
   readonly folders: readonly StagedFolder[];
+  /** The repository paths that go to the overlay although the target has no pin for them. Absent if there are none. */
+  readonly overlayPaths?: readonly string[];
   /** The volumes and folders into which the data is staged. */
   readonly generation: Generation;
   /** The live data that the restore replaces. */

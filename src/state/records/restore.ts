@@ -1,6 +1,7 @@
 // The stored progress of a restore.
 import type { Generation } from '../../core/render/variant.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { Use } from '../../core/storage/uses.ts';
 import type { TransferProgress } from '../../core/transfer.ts';
 import type { DataSwitch } from './data-switch.ts';
 import type { RestorePlan } from './restore-plan.ts';
@@ -39,6 +40,8 @@ export interface RestoreRecord {
   readonly isBooting: boolean;
   /** The progress of the data transfer that is running, if any. */
   readonly transfer?: TransferProgress | null;
+  /** The mounts that the stack had before the switch, without those whose data is replaced. */
+  readonly liveUses?: readonly Use[];
   /** Absent before the switch, and if an earlier version switched the stack to the staged names. */
   readonly switch?: DataSwitch;
   /** The target takes over from a stopped stack. An outage does not roll it back, and a failure keeps what it wrote. */

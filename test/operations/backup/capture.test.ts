@@ -41,7 +41,7 @@ volumes: { data: {}, uploads: {} }
   await sim.apply();
 }
 
-async function plan(purpose: 'backup' | 'safety' | 'move' = 'backup') {
+async function plan(purpose: 'backup' | 'safety' = 'backup') {
   const settings = { ...sim.deps.settings, hostRoots: [join(host, 'allowed')] };
   const ctx = new OperationContext({ ...sim.deps, settings });
   const subject = await sim.run(loadDeployedSubject(ctx, sim.deps.store.applied('shop')!, signal));
@@ -69,7 +69,6 @@ it('reads a host path only if both the stack and the controller name it', async 
     '/state': 'uncovered holds-state',
   });
   expect(read.map(({ identity }) => identity)).toEqual([{ kind: 'host', name: paths[0] }]);
-  expect((await plan('move')).verdicts['/0']).toBe('excluded stays');
 });
 
 it('leaves an excluded host path out of a cold backup too', async () => {

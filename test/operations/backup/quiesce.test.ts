@@ -3,6 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
+import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
 import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { quiesceStack, unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
@@ -206,4 +207,28 @@ describe('data that can be copied in advance', () => {
   ] as const)('is stored after the restart, or read directly after a failure of %s', async (failing, steps) => {
     expect(await backUpStaged(failing)).toEqual(steps);
   });
+});
+
+describe('a container of another stack', () => {
+  it.each([
+    ['rw', ['other-app-1'], 'warning'],
+    ['ro', undefined, 'info'],
+  ])(
+    'that mounts the data as %s keeps running, and marks the archive if it can write',
+    async (mode, services, level) => {
+      await deploy(`\n  db: { ${WRITER} }`);
+      sim.source.push({
+        'stacks/other/compose.yaml': `services: { app: { ${IMAGE}, volumes: ["data:/data:${mode}"] } }
+volumes: { data: { external: true, name: shop_data } }`,
+      });
+      await sim.apply();
+      sim.world.clearCalls();
+      const { manifest } = await readArchive(sim.deps.archives!, (await backUp()).archive);
+      expect(manifest.payloads.map(({ live }) => live?.services)).toEqual([services]);
+      expect(listCalls()).toEqual(['stop db', 'start db']);
+      expect(sim.deps.store.events({ stack: 'shop', limit: 50 })).toContainEqual(
+        expect.objectContaining({ reason: 'BackedUp', level }),
+      );
+    },
+  );
 });

@@ -380,7 +380,7 @@ describe('a move', () => {
       const world = await deployShop();
       const plan = await planned(world, { ...request, ...(isNamed ? { archive: await archiveOf(world) } : {}) });
       expect(plan.lines.join('\n')).toMatch(
-        isNamed ? /shop is stopped .*requested archive/ : /shop is stopped .*all its volumes/,
+        isNamed ? /shop is stopped .*requested archive/ : /volume shop_data is moved/,
       );
       const seen: string[] = [];
       const { engine: runtime, payloads } = world.sim.deps;
@@ -673,14 +673,6 @@ describe('data that is not archived', () => {
     });
     expect(await tryPlan(world, {})).toMatchObject({ why: expect.stringContaining('--integrate db=ITS-CLONE') });
     expect((await tryPlan(world, { integrate: { db: 'pg' } })).kind).toBe('plan');
-  });
-
-  it('in an anonymous volume blocks a move', async () => {
-    const world = await mounting('/cache');
-    Object.assign(world.sim.world.container('shop-web-1').spec.mounts[1]!, { name: 'a'.repeat(64) });
-    expect(await tryPlan(world, { kind: 'Move' })).toMatchObject({
-      why: expect.stringContaining('anonymous volume at /cache of web'),
-    });
   });
 
   it('blocks a first boot while the live stack is running', async () => {

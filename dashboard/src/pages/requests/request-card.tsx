@@ -178,12 +178,21 @@ function Signatures({ request }: Props) {
 }
 
 function getLossTitle(request: RequestReview): string {
+  if (request.storage?.length) return 'What happens to the data';
   if (isOpen(request)) return 'What will be lost';
   return request.state === 'succeeded' ? 'What was lost' : 'Data that it targeted';
 }
 
 function Losses({ request }: Props) {
-  const { discards, state } = request;
+  const { discards, storage, state } = request;
+  if (storage?.length)
+    return (
+      <ul className="ruled-list request-losses" data-tone="neutral">
+        {storage.map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+      </ul>
+    );
   // Nothing is recorded for a finished request that replaced no data, nor when measuring the data failed.
   if (discards === null) return <Text size="sm">{isOpen(request) ? 'Unknown.' : 'Nothing is recorded.'}</Text>;
   if (discards.length === 0)

@@ -1,7 +1,7 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
-import { describeUncoveredData } from '../../../core/archive/partial.ts';
+import { describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
@@ -216,6 +216,7 @@ export const show: Command = {
         `files      ${manifest.files.length + (manifest.packedFiles?.count ?? 0)} from git${manifest.app ? `, ${manifest.app.source.length + (manifest.app.packedSource?.count ?? 0)} from the app` : ''}`,
         `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
         ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
+        ...describeLiveData(manifest).map((line) => `live       ${oneLine(line)}`),
         ...(uncovered.length > 0
           ? [`partial    a restore does not bring back everything: ${oneLine(uncovered.join('; '))}`]
           : []),

@@ -132,12 +132,14 @@ export function buildCloneDocument([stack = '']: readonly string[], flags: Flags
 }
 
 export function buildMoveDocument([stack]: readonly string[], flags: Flags): RequestDocument {
+  const leave = listFlag(flags, 'leave');
   return omitUndefined({
     ...buildHeader('Move'),
     stack,
     target: textFlag(flags, 'target'),
     node: textFlag(flags, 'node'),
     archive: textFlag(flags, 'archive'),
+    leave: leave.length === 0 ? undefined : leave,
     ...readOverrides(flags),
   });
 }

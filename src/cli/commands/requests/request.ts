@@ -180,6 +180,12 @@ export const move: Command = {
     target: { ...target, help: "the stack's new name" },
     node,
     archive: { ...archive, help: 'use this archive instead of the live data' },
+    leave: {
+      type: 'string',
+      multiple: true,
+      value: 'NAME',
+      help: 'leave this volume or path behind on purpose; may be repeated',
+    },
     ...overrideFlags,
     ...commonFlags,
   },

@@ -166,6 +166,15 @@ export const Move = Type.Object(
     target: Type.Optional(StackId),
     node: Type.Optional(Name),
     archive: Type.Optional(Archive),
+    leave: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[^\\u0000-\\u001f]{1,1000}$' }), {
+        minItems: 1,
+        maxItems: 200,
+        uniqueItems: true,
+        description:
+          'the data that is left behind on purpose: a volume or path as in `backup.volumes`, or NAME/GLOB for a glob of `backup.exclude`',
+      }),
+    ),
     ...overrides,
     ...commonFields,
   },

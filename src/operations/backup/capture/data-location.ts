@@ -1,7 +1,7 @@
 // A volume, folder or file that a stack mounts, with the decision whether a backup reads it.
 import type { MountCoverage, Verdict } from '../../../core/archive/coverage.ts';
 import type { PayloadRecord } from '../../../core/archive/payload.ts';
-import type { BackupDataSource } from '../../../core/spec/backup-selection.ts';
+import { type BackupDataSource, formatSourceGlob } from '../../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
 import type { PayloadSource } from '../../../ports/payloads.ts';
 import type { Dependencies } from '../../dependencies.ts';
@@ -16,7 +16,7 @@ export interface CaptureInput {
   readonly optOuts: readonly string[];
   readonly mounts: readonly LiveMount[];
   /** A safety archive skips missing data, which must not block the restore that brings it back. */
-  readonly purpose: 'backup' | 'safety' | 'move';
+  readonly purpose: 'backup' | 'safety';
   readonly signal: AbortSignal;
 }
 
@@ -36,23 +36,30 @@ export interface DataLocation {
   readonly type: MountCoverage['type'];
   /** The name that the globs of the backup settings match. */
   readonly location: BackupDataSource;
+  /** The volume's name on the engine, or the absolute path that is mounted. */
+  readonly source: string;
   readonly mounts: readonly LiveMount[];
   /** Null for what holds no data, such as a socket. */
   readonly verdict: Verdict | null;
   readonly capture?: BackupSource;
-  /** Why a stack that is moved to another name would lose the data. */
-  readonly unmovable?: string;
+  /** The change that would get uncovered data into the archive. */
+  readonly inclusion?: string;
 }
 
 export const CAPTURED: Verdict = { status: 'captured', reason: 'archived', detail: 'in the archive' };
 
 export const excluded = (reason: string, detail: string): Verdict => ({ status: 'excluded', reason, detail });
 
-export const uncovered = (reason: string, detail: string, help: string): Verdict => ({
-  status: 'uncovered',
-  reason,
-  detail,
-  help,
-});
+/** The help offers both ways out: the `inclusion`, and an exclusion on purpose. */
+export const leaveUncovered = (
+  location: BackupDataSource,
+  reason: string,
+  detail: string,
+  inclusion: string,
+): Pick<DataLocation, 'verdict' | 'inclusion'> => {
+  const name = location.kind === 'anonymous' ? `"${location.name}"` : formatSourceGlob(location);
+  const help = `${inclusion}, or add ${name} to \`backup.volumes.exclude\``;
+  return { verdict: { status: 'uncovered', reason, detail, help }, inclusion };
+};
 
 export const escapeTarGlob = (path: string): string => path.replace(/[\\*?[\]]/g, '\\$&');

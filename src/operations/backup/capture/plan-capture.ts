@@ -6,18 +6,20 @@ import { isWithin } from '../../../core/paths.ts';
 import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
 import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
+import { listStackServices } from '../../../core/swarm/stack-objects.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
 import { leavesRepository } from '../../overlay/paths.ts';
 import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { listTaskData } from '../../runtime/swarm/data/task-storage.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 import { describeUnmatchedGlob } from '../data-locations.ts';
 import { openSwarmBackup } from '../swarm/backup-context.ts';
-import type { BackupSource, CaptureInput, DataLocation } from './data-location.ts';
+import { type BackupSource, type CaptureInput, type DataLocation, excluded } from './data-location.ts';
 import { type LiveMount, listLiveMounts } from './live-mounts.ts';
 import { selectPaths } from './select-paths.ts';
-import { type MountedVolume, selectVolumes } from './select-volumes.ts';
+import { type MountedVolume, selectTaskVolume, selectVolumes } from './select-volumes.ts';
 
 export interface CapturePlan {
   readonly captured: readonly BackupSource[];
@@ -27,8 +29,8 @@ export interface CapturePlan {
   readonly mounts: readonly MountCoverage[];
   /** Describes the skipped data and the globs without a match. */
   readonly notCaptured: readonly string[];
-  /** Describes the data that a move to another stack name would leave behind. */
-  readonly unmovable: readonly string[];
+  /** Everything that is mounted, whether it is captured or not. */
+  readonly locations: readonly DataLocation[];
 }
 
 export async function planCapture(
@@ -37,6 +39,8 @@ export async function planCapture(
   settings: BackupConfig,
   purpose: CaptureInput['purpose'],
   signal: AbortSignal,
+  /** The volume names and paths that a move does not take along. */
+  skipped: readonly string[] = [],
 ): Promise<CapturePlan> {
   const { desired } = subject.resolved;
   const model = await subject.resolved.modelText(signal);
@@ -48,7 +52,9 @@ export async function planCapture(
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
   const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
   const { locations: inVolumes, volumes } = await selectVolumes(input);
-  const locations = [...inVolumes, ...(await selectPaths(input))];
+  const inTasks = desired.swarm ? await listStackTaskData(ctx, desired.project, signal) : [];
+  const selected = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(input, use)), ...(await selectPaths(input))];
+  const locations = selected.map((data) => (skipped.includes(data.source) ? leaveInPlace(data) : data));
   const captured = locations.flatMap(({ capture }) => capture ?? []);
   const names = locations.map(({ location }) => location);
   const copied = ctx.deps.source.variant?.(subject.snapshot.revision.commit)?.private;
@@ -73,9 +79,17 @@ export async function planCapture(
     volumes,
     mounts: locations.flatMap(toMountCoverage),
     notCaptured: [...new Set(notCaptured)],
-    unmovable: locations.flatMap(({ unmovable }) => unmovable ?? []),
+    locations,
   };
 }
+
+async function listStackTaskData(ctx: OperationContext, project: string, signal: AbortSignal) {
+  const swarm = await ctx.deps.swarm.observe(signal);
+  return listTaskData(ctx, swarm, project, listStackServices(swarm, project), signal);
+}
+
+const leaveInPlace = ({ capture: _capture, ...data }: DataLocation): DataLocation =>
+  data.verdict?.status === 'captured' ? { ...data, verdict: excluded('stays', `${data.source} is not moved`) } : data;
 
 /** Classifies the writable mounts as the next backup would. Throws NOT_FOUND if the stack is not deployed. */
 export async function listMountCoverage(

@@ -8,19 +8,24 @@ import { archivedHostPath } from '../../../core/archive/sealed-path.ts';
 import { isWithin } from '../../../core/paths.ts';
 import {
   type BackupDataSource,
-  formatSourceGlob,
   isIncludedInBackup,
   listExcludedPaths,
   matchesAnyGlob,
 } from '../../../core/spec/backup-selection.ts';
-import { getNodeName } from '../../../core/state/stack-id.ts';
 import { stripGenerationPrefix } from '../../../state/data-generations.ts';
 import { listAllServiceFiles } from '../../mounted-files/roots.ts';
-import { isAtOrBelow, leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
+import { leavesRepository, toOutsidePath } from '../../overlay/paths.ts';
 import { readPins } from '../../overlay/pins.ts';
 import { getDecryptedDir } from '../../sops/plaintext.ts';
-import { getProjectDir, getProjectPath, getTreeDir } from '../../stack-paths.ts';
-import { CAPTURED, type CaptureInput, type DataLocation, escapeTarGlob, excluded, uncovered } from './data-location.ts';
+import { getProjectDir, getTreeDir } from '../../stack-paths.ts';
+import {
+  CAPTURED,
+  type CaptureInput,
+  type DataLocation,
+  escapeTarGlob,
+  excluded,
+  leaveUncovered,
+} from './data-location.ts';
 import { findHostPathObstacle, getNodePaths, resolveRealPath } from './host-roots.ts';
 import { cleanPath, type LiveMount, listLiveMounts, listServices, listWriters } from './live-mounts.ts';
 
@@ -34,6 +39,8 @@ interface MountedPath {
   readonly location: BackupDataSource;
   readonly mounts: readonly LiveMount[];
 }
+
+type Decision = Pick<DataLocation, 'verdict' | 'inclusion'>;
 
 export async function selectPaths(input: CaptureInput): Promise<readonly DataLocation[]> {
   const decrypted = getDecryptedDir(input.deps.settings.stateDir, input.subject.stack.name);
@@ -55,9 +62,9 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
       continue;
     }
     const inside = relative(outerPath, hostPath);
-    const verdict = await classifyInner(input, mounted, outerPath);
+    const inner = await classifyInner(input, mounted, outerPath);
     const prefix = escapeTarGlob(inside);
-    const isExcluded = verdict?.status === 'excluded';
+    const isExcluded = inner.verdict?.status === 'excluded';
     const exclude = isExcluded
       ? [prefix]
       : listExcludedPaths(input.settings, mounted.location).map((glob) => `${prefix}/${glob}`);
@@ -65,12 +72,12 @@ export async function selectPaths(input: CaptureInput): Promise<readonly DataLoc
       ...outer,
       capture: { ...outer.capture, exclude: [...outer.capture.exclude, ...exclude] },
     });
-    locations.set(hostPath, { ...pick(mounted), verdict });
+    locations.set(hostPath, { ...pick(mounted), ...inner });
   }
   return hostPaths.flatMap((hostPath) => locations.get(hostPath) ?? []);
 }
 
-const pick = ({ type, location, mounts }: MountedPath) => ({ type, location, mounts });
+const pick = ({ type, location, hostPath, mounts }: MountedPath) => ({ type, location, source: hostPath, mounts });
 
 function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: readonly LiveMount[]): MountedPath {
   const { stack, resolved } = subject;
@@ -98,24 +105,26 @@ function describePath({ deps, subject }: CaptureInput, hostPath: string, binds: 
 }
 
 /** The folder's payload holds a link in place of the data that the link leads to. */
-async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Verdict | null> {
+async function classifyInner(input: CaptureInput, mounted: MountedPath, outerPath: string): Promise<Decision> {
   const { deps } = input;
   const { hostPath, location } = mounted;
-  if ((await (await getNodePaths(deps)).stat(hostPath).catch(() => null))?.kind === 'other') return null;
+  if ((await (await getNodePaths(deps)).stat(hostPath).catch(() => null))?.kind === 'other') return { verdict: null };
   // A cold backup ignores the selection of what the stack owns.
   const optOuts = location.kind === 'host' ? input.optOuts : (input.settings.volumes?.exclude ?? []);
-  if (matchesAnyGlob(optOuts, location)) return excluded('excluded', `${location.kind} ${location.name} is excluded`);
+  if (matchesAnyGlob(optOuts, location))
+    return { verdict: excluded('excluded', `${location.kind} ${location.name} is excluded`) };
   const real = await resolveRealPath(deps, hostPath).catch(() => hostPath);
   if (real === hostPath || isWithin(real, await resolveRealPath(deps, outerPath)))
-    return { status: 'captured', reason: 'in-folder', detail: `in the archive as a part of ${outerPath}` };
+    return { verdict: { status: 'captured', reason: 'in-folder', detail: `in the archive as a part of ${outerPath}` } };
   return describeLink(mounted, real);
 }
 
-const describeLink = ({ hostPath, location }: MountedPath, real: string): Verdict =>
-  uncovered(
+const describeLink = ({ hostPath, location }: MountedPath, real: string): Decision =>
+  leaveUncovered(
+    location,
     'behind-link',
     `${hostPath} is mounted through a symlink to ${real}`,
-    `mount ${real} itself, or add ${formatSourceGlob(location)} to \`backup.volumes.exclude\``,
+    `mount ${real} itself`,
   );
 
 async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<DataLocation> {
@@ -124,10 +133,9 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   const isWritable = mounts.some((mount) => mount.isWritable);
   const isOnHost = type === 'host-path' || leavesRepository(path);
   const skip = (verdict: Verdict | null): DataLocation => ({ ...pick(mounted), verdict });
-  // A moved stack mounts the same absolute paths, but gets empty folders in place of relative ones.
-  const leaveOut = (verdict: Verdict): DataLocation => ({
-    ...skip(verdict),
-    ...(isWritable && type !== 'host-path' ? { unmovable: verdict.detail } : {}),
+  const leaveOut = (reason: string, detail: string, inclusion: string): DataLocation => ({
+    ...pick(mounted),
+    ...leaveUncovered(location, reason, detail, inclusion),
   });
   const isListed = (settings.hostPaths ?? []).some((listed) => isWithin(hostPath, cleanPath(listed)));
   if (isOnHost && !isListed && SYSTEM_PATHS.test(hostPath)) return skip(null);
@@ -146,27 +154,27 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
       : !isIncludedInBackup(settings, location)
   )
     return skip(excluded('excluded', `${location.kind} ${location.name} is excluded`));
-  const exclusion = `add ${formatSourceGlob(location)} to \`backup.volumes.exclude\``;
   if (isOnHost && !isListed) {
     const detail = `${hostPath}, mounted by ${listServices(mounts).join(', ')}, is outside the project`;
-    const help = `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml, or ${exclusion}`;
-    const swarmHelp = `keep the data in a named volume, because host paths are not backed up on Swarm, or ${exclusion}`;
-    return leaveOut(uncovered('not-included', detail, subject.resolved.desired.swarm ? swarmHelp : help));
+    const inclusion = subject.resolved.desired.swarm
+      ? 'keep the data in a named volume, because host paths are not backed up on Swarm'
+      : `add ${hostPath} to \`backup.hostPaths\` and allow it in \`archives.hostRoots\` of windlass.yaml`;
+    return leaveOut('not-included', detail, inclusion);
   }
-  if (type === 'host-path' && purpose === 'move')
-    return skip(excluded('stays', `${hostPath} is outside the project, and the moved stack keeps using it`));
-  if (path === '') {
-    const help = `mount the data from a folder of its own, or ${exclusion}`;
-    return leaveOut(uncovered('whole-repository', `${hostPath} is the whole repository`, help));
-  }
+  if (path === '')
+    return leaveOut(
+      'whole-repository',
+      `${hostPath} is the whole repository`,
+      'mount the data from a folder of its own',
+    );
   if (!stat && (purpose === 'safety' || (isFile && !isOnHost)))
     return skip(excluded('missing', `${isFile ? 'file' : 'folder'} ${location.name} does not exist`));
 
   const real = await resolveRealPath(deps, hostPath);
   const obstacle = isOnHost ? await findHostPathObstacle(deps, real) : null;
-  if (obstacle) return leaveOut(uncovered(obstacle.reason, `${hostPath} ${obstacle.detail}`, obstacle.help));
+  if (obstacle) return leaveOut(obstacle.reason, `${hostPath} ${obstacle.detail}`, obstacle.help);
   const name = await findPayloadName(input, mounted, real);
-  if (name === null) return leaveOut(describeLink(mounted, real));
+  if (name === null) return { ...pick(mounted), ...describeLink(mounted, real) };
 
   const overlapping = input.mounts.filter(
     ({ kind, source }) => kind === 'bind' && (isWithin(source, hostPath) || isWithin(hostPath, source)),
@@ -175,7 +183,6 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
   const isUnchanged =
     tracked !== undefined &&
     (await listAllServiceFiles(deps, subject.stack.name)).every((file) => file.hostPath !== hostPath);
-  const others = type === 'overlay-path' ? listOtherUsers(input, path) : [];
   return {
     ...skip(CAPTURED),
     capture: {
@@ -190,8 +197,6 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
       exclude: isFile ? [] : listExcludedPaths(settings, location),
       services: isUnchanged ? [] : listWriters(overlapping),
     },
-    // The moved stack would get a private copy of, say, a shared media library.
-    ...(isWritable && others.length > 0 ? { unmovable: `${hostPath} is shared with ${others.join(', ')}` } : {}),
   };
 }
 
@@ -234,16 +239,4 @@ async function isDeclared({ subject, signal }: CaptureInput, { type, hostPath, p
   return listLiveMounts(resolved.desired, await resolved.modelText(signal), []).some(
     ({ source }) => source === hostPath,
   );
-}
-
-/** The other deployed stacks that mount an overlay path from outside this stack's project folder, or a part of it. */
-function listOtherUsers({ deps, subject: { stack } }: CaptureInput, path: string): readonly string[] {
-  if (isAtOrBelow(path, getProjectPath(stack))) return [];
-  return deps.store
-    .allApplied()
-    .filter((other) => getNodeName(other.stack) === getNodeName(stack.name))
-    .filter(
-      (other) => other.stack !== stack.name && other.desired.overlay?.paths.some((used) => isAtOrBelow(used, path)),
-    )
-    .map((other) => other.stack);
 }

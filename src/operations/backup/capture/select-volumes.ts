@@ -9,6 +9,7 @@ import {
   matchesAnyGlob,
 } from '../../../core/spec/backup-selection.ts';
 import { sortByStartOrder } from '../../../core/state/start-order.ts';
+import type { Use } from '../../../core/storage/uses.ts';
 import type { VolumeFacts } from '../../../ports/payloads.ts';
 import { describeAnonymousVolume } from '../data-locations.ts';
 import {
@@ -17,7 +18,7 @@ import {
   type CaptureInput,
   type DataLocation,
   excluded,
-  uncovered,
+  leaveUncovered,
 } from './data-location.ts';
 import { type LiveMount, listWriters } from './live-mounts.ts';
 
@@ -74,16 +75,14 @@ function selectNamed(input: CaptureInput, { key, name, external, facts, isUndecl
   const { settings, purpose } = input;
   const location: BackupDataSource = { kind: 'volume', name: key };
   const mounts = listMountsOf(input, name);
-  const base = { type: external ? 'external-volume' : 'volume', location, mounts } as const;
+  const base = { type: external ? 'external-volume' : 'volume', location, source: name, mounts } as const;
   if (facts && isTmpfsVolume(facts)) return { ...base, verdict: null };
   if (external ? matchesAnyGlob(input.optOuts, location) : !isIncludedInBackup(settings, location))
     return { ...base, verdict: excluded('excluded', `volume ${key} is excluded`) };
   if (external && !settings.externalVolumes?.includes(key)) {
-    const help = `add ${key} to \`backup.externalVolumes\`, or to \`backup.volumes.exclude\``;
-    return { ...base, verdict: uncovered('not-included', `volume ${name} is external`, help) };
+    const inclusion = `add ${key} to \`backup.externalVolumes\``;
+    return { ...base, ...leaveUncovered(location, 'not-included', `volume ${name} is external`, inclusion) };
   }
-  if (external && purpose === 'move')
-    return { ...base, verdict: excluded('stays', `volume ${name} is external, and the moved stack keeps using it`) };
   const isUnlocated = !facts && input.subject.resolved.desired.swarm !== undefined;
   if (isUnlocated && (mounts.length === 0 || matchesAnyGlob(input.optOuts, location)))
     return { ...base, verdict: excluded('excluded', `volume ${key} is excluded`) };
@@ -98,15 +97,13 @@ function selectAnonymous(input: CaptureInput, name: string): DataLocation {
   // With `volumes_from`, several services mount the volume. It belongs to the one that starts first.
   const { service, target } = order.flatMap((first) => mounts.filter((m) => m.service === first))[0] ?? mounts[0]!;
   const location: BackupDataSource = { kind: 'anonymous', name: `${service}:${target}` };
-  const base = { type: 'anonymous-volume', location, mounts } as const;
+  const base = { type: 'anonymous-volume', location, source: name, mounts } as const;
   const subject = describeAnonymousVolume(service, target);
   if (!isIncludedInBackup(input.settings, location))
     return { ...base, verdict: excluded('excluded', `${subject} is excluded`) };
-  const exclusion = `or add "${location.name}" to \`backup.volumes.exclude\``;
-  const leaveOut = (reason: string, detail: string, help: string): DataLocation => ({
+  const leaveOut = (reason: string, detail: string, inclusion: string): DataLocation => ({
     ...base,
-    verdict: uncovered(reason, detail, `${help}, ${exclusion}`),
-    unmovable: detail,
+    ...leaveUncovered(location, reason, detail, inclusion),
   });
   if (!order.includes(service))
     return leaveOut('undeployed-service', `${subject} belongs to a deploy that failed`, 'finish that deploy');
@@ -114,6 +111,18 @@ function selectAnonymous(input: CaptureInput, name: string): DataLocation {
     return leaveOut('replicated', `${subject} differs between the replicas`, 'mount a named volume there');
   const identity = { kind: 'anonymous', name: location.name, anonymous: { service, target } } as const;
   return { ...base, verdict: CAPTURED, capture: toCapture(input, location, identity, name) };
+}
+
+/** The anonymous volume of a Swarm task cannot be read at rest, because it ends with the task. */
+export function selectTaskVolume({ optOuts }: CaptureInput, { service, target, location: volume }: Use): DataLocation {
+  const location: BackupDataSource = { kind: 'anonymous', name: `${service}:${target}` };
+  const source = (volume.kind === 'volume' && volume.name) || location.name;
+  const mounts = [{ service, target, source, kind: 'volume', isWritable: true } as const];
+  const subject = describeAnonymousVolume(service, target);
+  const decision = matchesAnyGlob(optOuts, location)
+    ? { verdict: excluded('excluded', `${subject} is excluded`) }
+    : leaveUncovered(location, 'ends-with-task', `${subject} ends with its Swarm task`, 'mount a named volume there');
+  return { type: 'anonymous-volume', location, source, mounts, ...decision };
 }
 
 const isOtherAnonymous = ({ source }: LiveMount, name: string): boolean =>

@@ -23,6 +23,8 @@ export interface SwarmBackup {
   checkSources(sources: readonly PayloadSource[], isSafety: boolean, note: (line: string) => void): Promise<void>;
   /** Call it after the read. Throws if Swarm has moved a task meanwhile. */
   assertUnmoved(sources: readonly PayloadSource[]): Promise<void>;
+  /** Returns the host name of the node on which a captured volume is read. */
+  findHostname(volume: string): string;
   describe(commit: string): NonNullable<Manifest['swarm']>;
 }
 
@@ -99,6 +101,7 @@ export async function openSwarmBackup(
           );
       }
     },
+    findHostname: (name) => getHostname(requireLocation(located, name).swarmNode),
     describe(commit) {
       const overridden = ctx.deps.source.variant?.(commit)?.constraints ?? {};
       const nodes = desired.volumes.flatMap(({ key, name }) => {

@@ -2,19 +2,23 @@
 
 import { Fault } from '../../../core/fault.ts';
 import { readAppliedImages } from '../../../core/images/pins.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { ClonePlan, CloneRecord } from '../../../state/records/clone.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
 import type { OperationContext } from '../../context.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { getActiveMove } from '../../guards/quiesce-records.ts';
 import { copyImages } from '../../images/copy-images.ts';
+import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { planTransfer } from '../plan-transfer.ts';
 import { runOrResumeRestore } from '../run-or-resume.ts';
 import { withTransferHooks } from '../transfer-hooks.ts';
 import type { CloneOptions } from './clone-options.ts';
 import { moveStack } from './move.ts';
 import { moveToNode } from './move-to-node.ts';
-import { findNameConflict, isMoveToNode, toRestoreRequest } from './plan-clone.ts';
+import { findNameConflict, isMoveToNode, toArchivedData, toRestoreRequest } from './plan-clone.ts';
+import { type ArchivedData, checkTransfer } from './transfer-storage.ts';
 
 /**
  * Runs the plan and returns a summary. A second call with the same `id` resumes it. If the target does not become
@@ -50,8 +54,10 @@ export async function runClone(ctx: OperationContext, plan: ClonePlan, options: 
       // A move can reuse an earlier backup only if the source has stayed stopped since then.
       const canReuse = record.backupAtMs !== null && (move === undefined || getActiveMove(ctx, stack) === move);
       const existing = canReuse ? await findBackupSince(ctx.deps, stack, record.backupAtMs ?? 0) : null;
-      if (existing === null) save({ backupAtMs: clock.nowMs() });
-      save({ archive: existing ?? (await options.backUpSource(stack, move)) });
+      if (existing !== null) return save({ archive: existing });
+      const skipped = move === undefined ? [] : await confirmMove(ctx, plan, undefined, options.signal);
+      save({ backupAtMs: clock.nowMs() });
+      save({ archive: await options.backUpSource(stack, move, skipped) });
     };
     const restoreTarget = async (): Promise<void> => {
       // The clone record protects the archive from retention until the restore pins it.
@@ -120,5 +126,37 @@ async function planTargetRestore(
   if (owner !== null) throw new Fault('PLAN_STALE', `the name ${target} is now used by ${owner}`);
   const result = await planTransfer(ctx, toRestoreRequest(ctx, plan, archive ?? '', Boolean(holdBefore)), signal);
   if (result.kind === 'wait') throw new Fault('PLAN_STALE', `cannot create ${target}: ${result.why}`);
+  if (plan.operation === 'move') {
+    const { manifest } = await readArchive(requireArchiveTools(ctx.deps).archives, result.plan.archive);
+    await confirmMove(ctx, plan, toArchivedData(manifest, result), signal).catch(async (error: unknown) => {
+      // The archive is final, so the move goes on without a source that has become unreachable.
+      const isGone = !ctx.nodeNames.includes(getNodeName(plan.stack)) || (await findNodeOutage(ctx, [plan.stack]));
+      if (!isGone || !isMoveToNode(plan)) throw error;
+    });
+  }
   return result.plan;
+}
+
+/**
+ * Checks the storage again, because the source has run since the plan, and only the restore's plan shows what the
+ * request's variables do to the mounts. Returns what the archive must not hold.
+ */
+async function confirmMove(
+  ctx: OperationContext,
+  { stack, target, leave }: ClonePlan,
+  archived: ArchivedData | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const applied = ctx.deps.store.applied(stack);
+  if (!applied) throw new Fault('PLAN_STALE', `stack ${stack} is no longer deployed`);
+  const { obstacles, skipped } = await checkTransfer(
+    ctx,
+    applied,
+    { operation: 'move', target, leave, archived },
+    signal,
+  );
+  if (obstacles.length === 0) return skipped;
+  throw new Fault('PAYLOAD_NO_WAY', `cannot move ${stack}: ${obstacles.join('; ')}`, {
+    data: { cure: 'remove the cause, and create a new request' },
+  });
 }

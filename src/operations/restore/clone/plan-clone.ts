@@ -1,7 +1,7 @@
 // Plans a clone or move and checks for conflicts with the source stack.
 
-import { isStoredOutsideDocker, isTmpfsVolume } from '../../../core/archive/archived-volumes.ts';
-import { listAnonymousMounts } from '../../../core/diff/containers.ts';
+import { listVolumesToCreate } from '../../../core/archive/archived-volumes.ts';
+import type { Manifest } from '../../../core/archive/manifest.ts';
 import { type Clone, getRequestTarget } from '../../../core/spec/kinds/request.ts';
 import type { LoadedStack } from '../../../core/spec/loaded.ts';
 import { parseDocument } from '../../../core/spec/yaml.ts';
@@ -11,24 +11,29 @@ import { canonicalJson, sha256 } from '../../../engine/digest.ts';
 import type { ClonePlan } from '../../../state/records/clone.ts';
 import type { RestorePlan, RestoreRequest } from '../../../state/records/restore-plan.ts';
 import { readArchive, requireArchiveTools } from '../../archive/read-archive.ts';
-import { describeAnonymousVolume } from '../../backup/data-locations.ts';
 import type { OperationContext } from '../../context.ts';
-import { loadDeployedSubject, loadStackAtRevision } from '../../hooks/load-revision.ts';
+import { loadStackAtRevision } from '../../hooks/load-revision.ts';
 import { usesVaultSecrets } from '../../resolve/cache.ts';
-import { observeProjectContainers } from '../../runtime/project-containers.ts';
+import { findNodeOutage } from '../../runtime/node-outage.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { MAX_PROJECT_FILE_BYTES } from '../../stack-paths.ts';
 import { findTakenVolume } from '../free-target.ts';
 import { mergePortOverrides, rejectAmbiguousPorts } from '../plan/overrides.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
-import { findSharedDataConflict } from '../plan/shared-data.ts';
 import { planTransfer } from '../plan-transfer.ts';
+import { listArchivedGlobs } from '../switch/excluded-paths.ts';
 import { describeReplacement, FOLLOW_GIT } from './follow-stack.ts';
+import { type ArchivedData, checkTransfer } from './transfer-storage.ts';
 
 export type CloneRequest = Pick<
   Clone,
   'stack' | 'archive' | 'node' | 'vars' | 'ports' | 'integrate' | 'skipIntegration' | 'images'
-> & { readonly kind: 'Clone' | 'Move'; readonly target?: string; readonly secrets?: Clone['secrets'] };
+> & {
+  readonly kind: 'Clone' | 'Move';
+  readonly target?: string;
+  readonly secrets?: Clone['secrets'];
+  readonly leave?: readonly string[];
+};
 
 export type ClonePlanResult =
   | { readonly kind: 'plan'; readonly plan: ClonePlan }
@@ -59,7 +64,30 @@ export function toRestoreRequest(
     Object.keys(overrides).every((key) => key === 'images') &&
     state.stack.rollbacks.get(stack) === null &&
     !wasHeld;
-  return { ...overrides, stack, target, archive, secrets, ...(followsGit && FOLLOW_GIT) };
+  return {
+    ...overrides,
+    stack,
+    target,
+    archive,
+    secrets,
+    ...(followsGit && FOLLOW_GIT),
+    ...(isMoveToNode(plan) && { isSuccessor: true }),
+  };
+}
+
+/** With `planned`, only the payloads that the restore uses count, because an override may have changed the mounts. */
+export function toArchivedData(
+  manifest: Manifest,
+  planned?: { readonly plan: RestorePlan; readonly model: string },
+): ArchivedData {
+  const used = planned && [...planned.plan.volumes, ...planned.plan.folders].map(({ payload }) => payload);
+  const payloads = manifest.payloads
+    .filter(({ name }) => used?.includes(name) ?? true)
+    .map((payload) => ({ ...payload, exclude: listArchivedGlobs(manifest, payload) }));
+  const rebuilt = listVolumesToCreate(manifest).flatMap(({ key, payload }) =>
+    payload === null ? { kind: 'volume' as const, name: key } : [],
+  );
+  return { payloads: [...payloads, ...rebuilt], ...(planned && { model: planned.model }) };
 }
 
 /** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */
@@ -74,7 +102,7 @@ export async function planClone(
   const wait = (why: string): ClonePlanResult => ({ kind: 'wait', why });
   const operation = request.kind === 'Move' ? 'move' : 'clone';
   const target = getRequestTarget(request);
-  const { stack, archive = null, vars, integrate, skipIntegration } = request;
+  const { stack, archive = null, vars, integrate, skipIntegration, leave } = request;
   if (!ctx.nodeNames.includes(getNodeName(target)))
     return wait(`cannot ${operation} to node ${getNodeName(target)}: it is not in windlass.yaml`);
   const isSameNode = getNodeName(stack) === getNodeName(target);
@@ -101,21 +129,6 @@ export async function planClone(
     const consumer = await findConsumer(ctx, stack);
     if (consumer !== null)
       return wait(`stack ${consumer} integrates ${stack}: remove that integration before the move`);
-    for (const container of await observeProjectContainers(ctx.forStack(stack), getProjectName(stack))) {
-      const [path] = listAnonymousMounts(container);
-      if (path)
-        return wait(
-          `${describeAnonymousVolume(container.service, path)} would not be moved: first copy its data to a named volume, then mount that volume in git`,
-        );
-    }
-    const { payloads } = requireArchiveTools(ctx.forStack(stack).deps);
-    for (const { name, external } of applied?.desired.volumes ?? []) {
-      const volume = external ? null : await payloads.inspectVolume(name, signal);
-      if (volume && isStoredOutsideDocker(volume) && !isTmpfsVolume(volume))
-        return wait(
-          `volume ${name} is stored outside Docker and would be copied to the local disk: declare it external to leave it in place`,
-        );
-    }
   } else if (applied) {
     // A clone's hooks act on its providers, so they would set the clone's new passwords in the original's database.
     for (const [plug, provider] of Object.entries(
@@ -139,13 +152,15 @@ export async function planClone(
   };
   const secrets = operation === 'move' ? 'copy' : (request.secrets ?? 'mint');
   let restorePlan: RestorePlan | null = null;
+  let archived: ArchivedData | undefined;
   if (archive !== null) {
     // The source and target of a move never run at the same time, so the target can reuse the source's ports.
     const stopped = operation === 'move' && applied ? [applied] : [];
-    const restoreRequest = { ...overrides, stack, target, archive, secrets };
+    const restoreRequest = toRestoreRequest(ctx, { operation, stack, target, archive, secrets, overrides }, archive);
     const result = await planTransfer(ctx, restoreRequest, signal, { stopped: isSameNode ? stopped : [] });
     if (result.kind === 'wait') return result;
     restorePlan = result.plan;
+    archived = toArchivedData((await readArchive(requireArchiveTools(deps).archives, archive)).manifest, result);
   } else {
     if (usesVaultSecrets(deps, stack)) await deps.vault?.check();
     // Check for conflicts now. The restore planner would only find them after the backup has been taken.
@@ -163,22 +178,19 @@ export async function planClone(
       return wait(
         `port ${port.mapping.published} of service ${port.service.name} is already published by ${stack}: set other \`ports\` for the clone`,
       );
-    // Overridden variables may change the mounts. The restore planner checks that case once the archive exists.
-    if (running && !vars) {
-      const shared = await findSharedDataConflict(
-        ctx.forStack(stack),
-        stack,
-        (await loadDeployedSubject(ctx.forStack(stack), running, signal)).resolved,
-        signal,
-      );
-      if (shared !== null) return wait(shared);
-    }
     const fixed = applied && isSameNode ? await findFixedContainerName(ctx, applied) : null;
     if (fixed !== null)
       return wait(
         `service ${fixed.name} has the fixed container_name ${fixed.containerName}, which ${stack} still uses ${operation === 'move' ? `until ${target} is ready` : 'while the clone runs'}: remove it from ${stack} first`,
       );
   }
+  // A clone of an archive does not need the node of its original.
+  const isChecked =
+    applied && (operation === 'move' || archive === null || (await findNodeOutage(ctx, [stack])) === null);
+  const storage = isChecked ? await checkTransfer(ctx, applied, { operation, target, leave, archived }, signal) : null;
+  // Variables may point a clone to other data. The restore planner checks that once the archive exists.
+  const obstacles = operation === 'clone' && vars && !archived ? [] : (storage?.obstacles ?? []);
+  if (obstacles.length > 0) return wait(obstacles.join('; '));
   const plan: ClonePlan = {
     operation,
     stack,
@@ -186,16 +198,20 @@ export async function planClone(
     archive,
     secrets,
     overrides,
+    ...(leave && { leave }),
     live: applied?.desired.digest ?? null,
     restore: restorePlan,
     lines: [],
   };
   if (isMoveToNode(plan)) {
     const git = (await describeReplacement(ctx, stack, target)).replace(/^; /, '');
-    return { kind: 'plan', plan: { ...plan, lines: [...describeClonePlan(plan, undefined), ...(git ? [git] : [])] } };
+    return {
+      kind: 'plan',
+      plan: { ...plan, lines: [...describeClonePlan(plan, undefined, storage?.lines), ...(git ? [git] : [])] },
+    };
   }
   const declared = operation === 'move' ? (await readCurrentFleet(ctx))?.fleet.stacks.get(stack) : undefined;
-  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared) } };
+  return { kind: 'plan', plan: { ...plan, lines: describeClonePlan(plan, declared, storage?.lines) } };
 }
 
 /** A bare name in a request file is the stack on `local`, which its author may not expect. */
@@ -245,13 +261,14 @@ async function findArrivalObstacle(
 function describeClonePlan(
   { operation, stack, target, archive, secrets, restore: restorePlan }: ClonePlan,
   declared: LoadedStack | undefined,
+  storage: readonly string[] = [],
 ): readonly string[] {
   return [
     `${operation} ${stack} to ${target}`,
     ...(operation === 'move'
       ? [
           archive === null
-            ? `${stack} is stopped and all its volumes are archived, except the paths in \`backup.exclude\`; it stays stopped while ${target} is created from that archive`
+            ? `${stack} is stopped and archived; it stays stopped while ${target} is created from that archive`
             : `${stack} is stopped and ${target} is created from the requested archive; newer data remains only in the volumes of ${stack}`,
           getNodeName(stack) === getNodeName(target)
             ? `if ${target} does not become ready, ${stack} is restarted unchanged`
@@ -260,6 +277,7 @@ function describeClonePlan(
       : archive === null
         ? [`${stack} is backed up first, and ${target} is created from that archive; ${stack} stays deployed`]
         : []),
+    ...storage,
     secrets === 'copy'
       ? `the secrets of ${stack} are copied`
       : `the secrets of ${stack} are not copied: generated secrets get new values, and data rebuilt from a dump uses them; copied volumes keep any old secret stored inside them, such as a database password; env and secret files are copied unchanged`,

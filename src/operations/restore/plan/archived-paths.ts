@@ -93,13 +93,13 @@ export const listStagedMounts = (folders: readonly StagedFolder[]): Record<strin
  */
 export async function locateLivePath(
   deps: Dependencies,
-  { target, made }: Pick<RestorePlan, 'target' | 'made'>,
+  { target, made, overlayPaths = [] }: Pick<RestorePlan, 'target' | 'made' | 'overlayPaths'>,
   folder: StagedFolder,
 ): Promise<Exclude<DataLocation, { kind: 'volume' }> & { readonly isOnHost: boolean }> {
   const kind = folder.isFile ? 'file' : 'folder';
   const tree = getTreeDir(deps.settings.stateDir, target);
   const isShared = folder.kind === 'host' && !made.private?.paths?.includes(folder.payload);
-  const inOverlay = isShared ? null : await findOverlayPath(deps, target, folder.path);
+  const inOverlay = isShared ? null : await findOverlayPath(deps, target, folder.path, overlayPaths);
   const declared = isShared ? folder.payload : inOverlay?.location;
   if (declared === undefined) {
     const path = `${tree}/${folder.path}`;
@@ -124,12 +124,17 @@ export async function locateLivePath(
 }
 
 /** A pin without a folder means that the operator has moved the data to the state directory. */
-async function findOverlayPath({ state, store, hostFiles }: Dependencies, stack: string, treePath: string) {
+async function findOverlayPath(
+  { state, store, hostFiles }: Dependencies,
+  stack: string,
+  treePath: string,
+  planned: readonly string[],
+) {
   if (hostFiles.overlay === null) return null;
-  for (const path of readPins(state, stack).keys()) {
+  for (const path of [...planned, ...readPins(state, stack).keys()]) {
     if ((leavesRepository(path) ? toOutsidePath(path) : path) !== treePath) continue;
     const location = join(hostFiles.overlay, path);
-    const isMounted = store.applied(stack)?.desired.overlay?.paths.includes(path);
+    const isMounted = planned.includes(path) || store.applied(stack)?.desired.overlay?.paths.includes(path);
     return isMounted || (await hostFiles.stat(location)) ? { path, location } : null;
   }
   return null;

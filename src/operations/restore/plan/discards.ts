@@ -56,7 +56,7 @@ export function listDataReplacedByArchive(
 /** Throws PAYLOAD_NO_WAY for a host path that windlass.yaml does not allow. */
 export async function listReplacedByPlan(
   deps: Dependencies,
-  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders' | 'volumeNodes'>,
+  plan: Pick<RestorePlan, 'target' | 'made' | 'volumes' | 'folders' | 'volumeNodes' | 'overlayPaths'>,
 ): Promise<readonly ReplacedData[]> {
   const applied = deps.store.applied(plan.target);
   if (!applied) return [];

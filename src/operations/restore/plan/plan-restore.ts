@@ -21,13 +21,15 @@ import { usesVaultSecrets } from '../../resolve/cache.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import { evaluateWithImages, loadArchivedImages } from '../deploy-restored.ts';
-import { assertRestoredPins, openRestoreContext } from '../swarm/restore-context.ts';
+import { assertRestoredPins, assertStoppableUsers, openRestoreContext } from '../swarm/restore-context.ts';
 import { planRestorePlacement } from '../swarm/restore-placement.ts';
 import { describeSecretCopies, openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
 import { describeGitDifferences, describeRestorePlan } from './describe-plan.ts';
 import { listReplacedByPlan } from './discards.ts';
 import { checkRestoreSpace } from './free-space.ts';
+import { listDataDroppedByGit } from './git-storage.ts';
 import { describeImageChanges, obtainArchivedImages } from './obtain-images.ts';
+import { describeOverlayData, listOverlayOrigins, planOverlayPaths } from './overlay-data.ts';
 import { rejectAmbiguousPorts } from './overrides.ts';
 import { allocateStaging, matchStaging, toGeneration } from './plan-staging.ts';
 import { describePrivateData, listSharedData } from './private-data.ts';
@@ -204,6 +206,11 @@ export async function planRestore(
   lines.push(...skipped);
   if (derived.includes('volumes')) rejectUnlistedVolumes(manifest, desired.volumes);
   await obtainArchivedImages(ctx, evaluated, archivedImages, signal);
+  const model = await evaluated.resolved.modelText(signal);
+  const restored = { stack: manifest.stack, target, made: synthetic, folders };
+  const origins = listOverlayOrigins(deps, restored, manifest, model);
+  const overlayPaths = await planOverlayPaths(deps, restored, origins);
+  const inOverlay = overlayPaths.length > 0 ? { overlayPaths } : {};
   const plan: RestorePlan = {
     archive: id,
     stack: manifest.stack,
@@ -217,24 +224,37 @@ export async function planRestore(
     restoreJobs: [...manifest.restoreJobs],
     volumes,
     folders,
+    ...inOverlay,
     generation: toGeneration({ volumes, folders }),
-    replaced: await listReplacedByPlan(deps, { ...placed, made: synthetic, folders, volumes: staged.volumes }),
+    replaced: await listReplacedByPlan(deps, {
+      ...placed,
+      ...inOverlay,
+      made: synthetic,
+      folders,
+      volumes: staged.volumes,
+    }),
     vaultKeys: isMinted
       ? []
       : manifest.vault.keys.map(({ scope, key }) => ({ scope: toTargetScope(scope, manifest.stack, target), key })),
     lines: [],
   };
+  const changed = evaluated.diff.changes.flatMap(({ service }) => service ?? []);
+  const replacedNames = plan.replaced.map(({ name }) => name);
+  if (placement) await assertStoppableUsers(ctx, plan, replacedNames, signal, changed);
   const switching = await checkSwitch(planCtx, plan, manifest, signal);
   if (switching.kind === 'wait') return switching;
+  const droppedByGit = await listDataDroppedByGit(planCtx, plan, manifest, { ...switching, live }, signal);
   const description = [
     ...(await describeRestorePlan(ctx, plan, manifest, live, signal)),
     ...(await describeGitDifferences(ctx, evaluated, live, signal)),
+    ...droppedByGit,
+    ...describeOverlayData(deps, plan, origins),
     ...describePrivateData(synthetic.private, target),
     ...describeImageChanges(evaluated, manifest),
     ...switching.lines,
     ...lines,
   ];
-  return { kind: 'plan', plan: { ...plan, lines: description }, desired };
+  return { kind: 'plan', plan: { ...plan, lines: description }, desired, model, origins, droppedByGit };
 }
 
 /**

@@ -52,7 +52,7 @@ export async function allocateStaging(
   const number = await findUnusedGeneration(ctx, target, keys, paths.map(toTreePath), signal);
   const volumes = archived.map((volume): StagedVolume => {
     const { key, payload, external } = volume;
-    const isOriginal = keepsVolumeName(manifest.stack, target, volume);
+    const isOriginal = keepsVolumeName(manifest.stack, target, volume, privateData);
     const isUndeclared = manifest.payloads.some((p) => p.kind === 'volume' && p.name === payload && p.undeclared);
     return {
       key,

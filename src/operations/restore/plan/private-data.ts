@@ -17,8 +17,17 @@ export function listSharedData({ payloads, volumes }: Manifest): Required<Pick<P
 }
 
 /** A name is free on another node, but a share that the volume points to would still hold the original's data. */
-export const keepsVolumeName = (stack: string, target: string, volume: Manifest['volumes'][number]): boolean =>
-  target === stack || (getProjectName(target) === getProjectName(stack) && !isStoredOutsideDocker(volume));
+const mayKeepName = (stack: string, target: string, volume: Manifest['volumes'][number], isSuccessor = false) =>
+  target === stack ||
+  ((isSuccessor || getProjectName(target) === getProjectName(stack)) && !isStoredOutsideDocker(volume));
+
+/** Whether the volume is restored under its archived name. For an external one, `planPrivateData` has decided that. */
+export const keepsVolumeName = (
+  stack: string,
+  target: string,
+  volume: Manifest['volumes'][number],
+  data: PrivateData | undefined,
+): boolean => (volume.external ? !data?.volumes?.includes(volume.key) : mayKeepName(stack, target, volume));
 
 /** Returns undefined if the stack needs no private data, so that the plans of older archives keep their digests. */
 export async function planPrivateData(
@@ -26,15 +35,16 @@ export async function planPrivateData(
   archive: string,
   manifest: Manifest,
   target: string,
+  isSuccessor: boolean,
   signal: AbortSignal,
 ): Promise<PrivateData | undefined> {
   const { payloads } = requireArchiveTools(ctx.deps);
   const all = listSharedData(manifest);
   const shared = {
     volumes: manifest.volumes.flatMap((volume) =>
-      all.volumes.includes(volume.key) && !keepsVolumeName(manifest.stack, target, volume) ? volume.key : [],
+      all.volumes.includes(volume.key) && !mayKeepName(manifest.stack, target, volume, isSuccessor) ? volume.key : [],
     ),
-    paths: getProjectName(target) === getProjectName(manifest.stack) ? [] : all.paths,
+    paths: isSuccessor || getProjectName(target) === getProjectName(manifest.stack) ? [] : all.paths,
   };
   const volumes = [...(manifest.privateVolumes ?? []), ...shared.volumes];
   const paths = [...(manifest.privatePaths ?? []), ...shared.paths];

@@ -1,8 +1,18 @@
 // The request and the plan of a restore.
 import type { Desired } from '../../../core/state/desired.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { OverlayOrigin } from './overlay-data.ts';
 
 export type RestorePlanResult =
-  | { readonly kind: 'plan'; readonly plan: RestorePlan; readonly desired: Desired }
+  | {
+      readonly kind: 'plan';
+      readonly plan: RestorePlan;
+      readonly desired: Desired;
+      /** The resolved model, which mounts the staged data. */
+      readonly model: string;
+      readonly origins: readonly OverlayOrigin[];
+      /** Describes the restored data that git's version of the stack does not mount. */
+      readonly droppedByGit: readonly string[];
+    }
   /** The request is valid but cannot run yet. */
   | { readonly kind: 'wait'; readonly why: string };

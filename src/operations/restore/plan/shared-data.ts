@@ -1,21 +1,19 @@
 // Detects data that a restored stack would share with running containers. Two database servers would corrupt it.
 
-import { SYSTEM_PATHS } from '../../../core/archive/coverage.ts';
+import { listProjectContainers } from '../../../core/diff/containers.ts';
 import { isWithin } from '../../../core/paths.ts';
-import { listDeclaredMounts } from '../../../core/render/mounts/mount-targets.ts';
 import type { PrivateData } from '../../../core/render/private-data.ts';
-import type { ContainerState } from '../../../core/state/observed.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
-import { listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { formatLocation, overlaps } from '../../../core/storage/location.ts';
+import { listContainerUses, listModelUses, listTaskUses, type Use } from '../../../core/storage/uses.ts';
+import { getServiceKey, listLiveTasks, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
+import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import type { Resolved } from '../../resolve/resolved.ts';
-import { observeProjectContainers } from '../../runtime/project-containers.ts';
 import { isSwarmStack } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { getStacksDir } from '../../stack-paths.ts';
 
-const isActive = (state: ContainerState): boolean => state !== 'exited' && state !== 'created';
-
-const describeConflict = (shared: string, user: string, live: string): string =>
+export const describeSharedData = (shared: string, user: string, live: string): string =>
   `${shared} is not archived, so a second instance would write to it while ${user} uses it: to reuse that data, run \`windlass stack stop ${live}\` first`;
 
 /**
@@ -28,31 +26,44 @@ export async function findSharedDataConflict(
   live: string,
   second: Resolved,
   signal: AbortSignal,
-  devices: readonly string[] = [],
-  archived: Pick<PrivateData, 'volumes' | 'paths'> = {},
+  devices: readonly string[],
+  archived: Pick<PrivateData, 'volumes' | 'paths'>,
 ): Promise<string | null> {
-  const home = `${getStacksDir(ctx.deps.settings.stateDir)}/`;
-  const writable = listDeclaredMounts(await second.modelText(signal)).flatMap(({ type, source, isReadOnly }) => {
-    if (isReadOnly || archived.volumes?.includes(source) || archived.paths?.some((path) => isWithin(source, path)))
-      return [];
-    if (type === 'bind') return source.startsWith(home) || SYSTEM_PATHS.test(source) ? [] : [source];
-    return second.desired.volumes.filter(({ key, external }) => external && key === source).map(({ name }) => name);
-  });
-  writable.push(...devices);
-  if (writable.length === 0) return null;
-  if (isSwarmStack(ctx, live)) {
+  const node = ctx.node.name;
+  const stacksDir = getStacksDir(ctx.deps.settings.stateDir);
+  const external = second.desired.volumes.filter(({ key, external }) => external && !archived.volumes?.includes(key));
+  const isOriginal = ({ location }: Use): boolean =>
+    location.kind === 'volume'
+      ? external.some(({ name }) => name === location.name)
+      : ![stacksDir, ...(archived.paths ?? [])].some((folder) => isWithin(location.path, folder));
+  const written = listModelUses(await second.modelText(signal), { node }).filter(
+    (use) => use.isWritable && isOriginal(use),
+  );
+  if (written.length + devices.length === 0) return null;
+  const isShared = ({ location }: Use): boolean =>
+    (location.kind === 'volume' && [...devices, ...written.map(getVolumeName)].includes(location.name)) ||
+    written.some((use) => overlaps(use.location, location));
+  const shared = (await listRunningUses(ctx, live, signal)).filter(isShared);
+  const places = [...new Set(shared.map(({ location }) => formatLocation(location)))].sort();
+  return shared[0] ? describeSharedData(places.join(' and '), shared[0].service, live) : null;
+}
+
+const getVolumeName = ({ location }: Use): string | null => (location.kind === 'volume' ? location.name : null);
+
+/** Each `service` is the name of a container, or of a Swarm service. */
+async function listRunningUses(ctx: OperationContext, stack: string, signal: AbortSignal): Promise<readonly Use[]> {
+  const [project, node] = [getProjectName(stack), ctx.node.name];
+  if (isSwarmStack(ctx, stack)) {
     const swarm = await ctx.deps.swarm.observe(signal);
-    for (const service of listStackServices(swarm, getProjectName(live))) {
-      const { Name, TaskTemplate } = service.Spec;
-      const shared = writable.find((source) =>
-        TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source === source),
-      );
-      if (shared !== undefined && listLiveTasks(swarm, service).length > 0) return describeConflict(shared, Name, live);
-    }
+    const running = listStackServices(swarm, project)
+      .filter((service) => listLiveTasks(swarm, service).length > 0)
+      .map((service) => getServiceKey(service, project));
+    return listTaskUses(swarm, project, node).flatMap((use) =>
+      running.includes(use.service) ? { ...use, service: `${project}_${use.service}` } : [],
+    );
   }
-  for (const { name, state, mounts } of await observeProjectContainers(ctx, getProjectName(live))) {
-    const shared = writable.find((source) => mounts.some((mount) => (mount.name || mount.source) === source));
-    if (shared !== undefined && isActive(state)) return describeConflict(shared, name, live);
-  }
-  return null;
+  const index = await ctx.observer.observe([project]);
+  return listProjectContainers(index, project)
+    .filter(isActiveContainer)
+    .flatMap((user) => listContainerUses([user], index, { node }).map((use) => ({ ...use, service: user.name })));
 }

@@ -15,7 +15,7 @@ import { listSwitchTargets, type SwitchPlan } from '../switch/switch-targets.ts'
 import { checkRestoreSpace } from './free-space.ts';
 
 export type SwitchCheck =
-  | { readonly kind: 'ready'; readonly lines: readonly string[] }
+  | { readonly kind: 'ready'; readonly lines: readonly string[]; readonly generation: SwitchPlan['generation'] }
   | { readonly kind: 'wait'; readonly why: string };
 
 /** The context's source must serve the plan's commit. Throws PAYLOAD_NO_WAY or PAYLOAD_NO_SPACE. */
@@ -45,7 +45,7 @@ export async function checkSwitch(
       .filter((user) => user.project !== getProjectName(plan.target) && isActiveContainer(user))
       .map(({ name }) => `container ${name} also uses the data: it is stopped for the switch and started again`),
   ];
-  return { kind: 'ready', lines };
+  return { kind: 'ready', lines, generation: planned.generation };
 }
 
 /** Moving a share's data to a local volume would take it away from the other hosts that mount the share. */

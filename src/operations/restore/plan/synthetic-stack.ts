@@ -94,7 +94,14 @@ export async function buildSyntheticStack(input: SyntheticStackInput): Promise<S
     createSyntheticFile('fleet.yaml', stringifyDocument(await buildFleetDocument(input, folders))),
   );
   const { enclosed } = overrides;
-  const privateData = await planPrivateData(input.ctx, input.archive, manifest, target, input.signal);
+  const privateData = await planPrivateData(
+    input.ctx,
+    input.archive,
+    manifest,
+    target,
+    overrides.isSuccessor === true,
+    input.signal,
+  );
   const ports = mergePortOverrides(manifest.requestedPorts, overrides.ports);
   const synthetic: SyntheticCommit = {
     archive: input.archive,

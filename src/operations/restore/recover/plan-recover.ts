@@ -22,6 +22,7 @@ import { checkRestoreSpace } from '../plan/free-space.ts';
 import { computeRestoreDigest } from '../plan/plan-restore.ts';
 import { planTransfer } from '../plan-transfer.ts';
 import { openVaultValues, planVaultWrites, previewVault } from '../vault-values.ts';
+import { checkSharedData, type RecoveredStack } from './split-data.ts';
 
 export type RecoverRequest = Pick<
   Recover,
@@ -88,6 +89,7 @@ export async function planRecover(
   let { vault } = deps;
   const layers: RecoverStep[][] = [];
   const plannedMembers: RecoverMember[] = [];
+  const recovered: RecoveredStack[] = [];
   const live = await readCurrentFleet(ctx);
   for (const layer of order) {
     const steps: RecoverStep[] = [];
@@ -100,6 +102,10 @@ export async function planRecover(
         signal,
       );
       if (planned.kind === 'wait') return { kind: 'wait', why: `${node.target}: ${planned.why}` };
+      if (request.then === 'follow-git' && planned.droppedByGit.length > 0) {
+        const cure = 'mount the same in git, or create a new request without --then follow-git';
+        return { kind: 'wait', why: `${node.target}: ${planned.droppedByGit.join('; ')}: ${cure}` };
+      }
       const plan = embedProviderFiles(planned.plan, providerFiles);
       steps.push({
         stack: node.stack,
@@ -114,6 +120,7 @@ export async function planRecover(
       // The backup of a stack that is still held after a restore has no `dependsOn`, so git's declaration counts too.
       const dependsOn = [...listDependsOn(manifest), ...(live?.fleet.stacks.get(node.stack)?.dependsOn ?? [])];
       plannedMembers.push({ ...node, dependsOn, desired: planned.desired });
+      if (manifest) recovered.push({ plan, manifest, origins: planned.origins });
       if (manifest && vault) {
         const values = await openVaultValues(deps, manifest, signal);
         const baseVault = vault;
@@ -130,12 +137,15 @@ export async function planRecover(
     const [conflict] = findClaimConflicts(onNode, indexObserved(EMPTY_ENGINE)).values();
     if (conflict) throw conflict;
   }
+  const shared = checkSharedData(ctx, recovered);
+  if (shared.why !== null) return { kind: 'wait', why: shared.why };
   const scheduled = scheduleRecovery(plannedMembers);
   const plan = { archive: request.archive, layers, schedule: scheduled.flat(), lines: [] };
   const steps = listRecoverSteps(plan);
   const lines = [
     `recover ${steps.length} ${steps.length === 1 ? 'stack' : 'stacks'} from ${request.archive.slice(0, 12)}: ${scheduled.map((layer) => layer.map((step) => step.target).join(', ')).join('; then ')}`,
     ...replaced.map((stack) => `${stack} is replaced: it is stopped as soon as its node answers, and its data is kept`),
+    ...shared.lines,
     ...steps.flatMap(({ target, restore: { lines: stepLines } }) => stepLines.map((line) => `${target}: ${line}`)),
   ];
   return { kind: 'plan', plan: { ...plan, lines } };

@@ -6,7 +6,7 @@ import type { RuntimeKind } from '../../../core/state/placement.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import { findPinnedNode } from '../../../core/swarm/constraints.ts';
 import type { ObservedSwarm, ServiceSpec } from '../../../core/swarm/objects.ts';
-import { listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { getServiceKey, listStackServices } from '../../../core/swarm/stack-objects.ts';
 import { toStoppedSpec } from '../../../core/swarm/stopped.ts';
 import { listDeclaredConstraints, mountsVolume } from '../../../core/swarm/volume-placement.ts';
 import type { RestorePlan, VolumeNode } from '../../../state/records/restore-plan.ts';
@@ -20,6 +20,7 @@ import {
 } from '../../runtime/swarm/data/cluster-volumes.ts';
 import { keepServicesOnNode } from '../../runtime/swarm/data/keep-on-node.ts';
 import { stopServices } from '../../runtime/swarm/data/stop-services.ts';
+import { assertNoTaskData } from '../../runtime/swarm/data/task-storage.ts';
 
 type Placed = Pick<RestorePlan, 'target' | 'volumeNodes'>;
 
@@ -117,6 +118,24 @@ export async function findForeignUser(
   const own = listOwnUsers(await ctx.deps.swarm.observe(signal), plan, names).map(({ ID }) => ID);
   const user = await findActiveUser(ctx, plan, names, own);
   return user && `${user} also uses the data: stop it or its service first`;
+}
+
+/** Throws DATA_DELETED if a service that uses the volumes, or one that the deploy has `changed`, has data in its tasks. */
+export async function assertStoppableUsers(
+  ctx: OperationContext,
+  plan: Placed,
+  names: readonly string[],
+  signal: AbortSignal,
+  changed: readonly string[] = [],
+): Promise<void> {
+  const swarm = await ctx.deps.swarm.observe(signal);
+  const project = getProjectName(plan.target);
+  const users = listOwnUsers(swarm, plan, names);
+  const services = listStackServices(swarm, project).filter(
+    (service) => users.includes(service) || changed.includes(getServiceKey(service, project)),
+  );
+  const alternative = `delete it with \`windlass stack stop ${plan.target} --without-data\``;
+  await assertNoTaskData(ctx, swarm, project, services, alternative, signal);
 }
 
 /** Counts as a forced update, so that the tasks that failed on the previous data are not taken for a crash loop. */

@@ -16,7 +16,7 @@ import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { readCurrentFleet } from '../../source/current-fleet.ts';
 import { getTreeDir } from '../../stack-paths.ts';
 import type { RestoreJournal } from '../restore-journal.ts';
-import { findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
+import { assertStoppableUsers, findActiveUser, stopVolumeUsers } from '../swarm/restore-context.ts';
 import { hasPlacingBegun, isMoveComplete, planMoves, planUndo, runMove } from './data-moves.ts';
 import {
   bringBackUsers,
@@ -59,7 +59,7 @@ export async function switchData(journal: RestoreJournal, signal: AbortSignal): 
     journal,
     await listDeletedFiles(ctx.deps, plan, manifest, (path) => isSwitched(journal, targets, path)),
   );
-  resetPins(ctx.deps, plan);
+  resetPins(ctx.deps, plan, targets);
   await removeOwnUsers(journal, signal);
   limitLock(journal, () => true);
   return getSwitch(journal);
@@ -74,6 +74,13 @@ async function beginSwitch(journal: RestoreJournal, signal: AbortSignal): Promis
     location.kind === 'volume'
       ? (await payloads.inspectVolume(location.name, signal)) !== null
       : (await payloads.findContents(location, signal)) !== 'missing';
+  if (plan.volumeNodes)
+    await assertStoppableUsers(
+      ctx,
+      plan,
+      targets.map(({ live }) => getLocationName(live)),
+      signal,
+    );
   const created: string[] = [];
   for (const { live, retained } of targets) {
     if (await exists(retained))

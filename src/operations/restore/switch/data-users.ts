@@ -11,6 +11,7 @@ import { formatStackId } from '../../../core/state/stack-id.ts';
 import type { DataLocation } from '../../../ports/data-mover.ts';
 import type { DataUser } from '../../../state/records/data-switch.ts';
 import { requireArchiveTools } from '../../archive/read-archive.ts';
+import { isController } from '../../backup/other-users.ts';
 import type { OperationContext } from '../../context.ts';
 import { isActiveContainer } from '../../lifecycle/replaced-copies.ts';
 import { planQuiesce, restartContainers, stopContainers } from '../../lifecycle/stop-and-restart.ts';
@@ -75,11 +76,10 @@ export const declaresData = (reach: DataReach, { services }: Desired): boolean =
 /** Lists the users in creation order, which puts a container after those that it depends on. */
 export async function listDataUsers(ctx: OperationContext, reach: DataReach): Promise<readonly ObservedContainer[]> {
   const { stateDir } = ctx.deps.settings;
-  // A controller in a container mounts its state directory, and the folders that it backs up, at their host paths.
-  const isController = ({ mounts }: ObservedContainer): boolean =>
-    mounts.some(({ source, destination }) => source === destination && isWithin(stateDir, source));
   const { containers } = (await ctx.observer.observe('all')).observed;
-  const users = new Set(containers.filter((container) => mountsData(reach, container) && !isController(container)));
+  const users = new Set(
+    containers.filter((container) => mountsData(reach, container) && !isController(stateDir, container)),
+  );
   // A container that joined a user's namespace must restart with it. The loop also visits the entries that it adds.
   for (const user of users)
     for (const container of containers)
@@ -87,7 +87,7 @@ export async function listDataUsers(ctx: OperationContext, reach: DataReach): Pr
         isActiveContainer(container) &&
         container.detail?.shares.some(({ what, id }) => what !== 'volumes' && id === user.id)
       )
-        if (!isController(container)) users.add(container);
+        if (!isController(stateDir, container)) users.add(container);
   return [...users].sort((a, b) => a.createdAtMs - b.createdAtMs);
 }
 

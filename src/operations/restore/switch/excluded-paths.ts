@@ -19,7 +19,10 @@ export interface Exclusions {
 }
 
 /** Older versions recorded the globs of a volume only in this sentence, which is therefore part of the stored format. */
-function readArchivedGlobs({ notCaptured }: Manifest, { kind, name, exclude }: PayloadRecord): readonly string[] {
+export function listArchivedGlobs(
+  { notCaptured }: Manifest,
+  { kind, name, exclude }: PayloadRecord,
+): readonly string[] {
   const suffix = ` of ${kind} ${name} is excluded`;
   return exclude ?? notCaptured.flatMap((line) => (line.endsWith(suffix) ? line.slice(0, -suffix.length) : []));
 }
@@ -30,7 +33,7 @@ export function listVolumeExclusions({ manifest, settings }: Exclusions, volume:
   const payload = manifest.payloads.find((found) => found.kind === kind && found.name === volume.payload);
   if (!payload) return [];
   const current = listExcludedPaths(settings, { kind, name: payload.name });
-  return [...new Set([...readArchivedGlobs(manifest, payload), ...current])];
+  return [...new Set([...listArchivedGlobs(manifest, payload), ...current])];
 }
 
 export function listFolderExclusions(
@@ -49,7 +52,7 @@ export function listFolderExclusions(
       inside === '' ? glob : `${escapeTarGlob(inside)}/${glob}`,
     );
   };
-  const archived = readArchivedGlobs(manifest, findFolderPayload(manifest, folder));
+  const archived = listArchivedGlobs(manifest, findFolderPayload(manifest, folder));
   return [...new Set([...archived, ...['', ...Object.values(folder.inner ?? {})].flatMap(listCurrent)])];
 }
 

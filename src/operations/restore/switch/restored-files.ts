@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import type { Manifest } from '../../../core/archive/manifest.ts';
 import { isStrictlyWithin, isWithin } from '../../../core/paths.ts';
 import { formatUnownedLine } from '../../../core/state/file-record.ts';
+import { getNodeName } from '../../../core/state/stack-id.ts';
 import type { Written } from '../../../ports/files.ts';
+import type { SwitchTarget } from '../../../state/records/data-switch.ts';
 import type { RestorePlan } from '../../../state/records/restore-plan.ts';
 import type { Dependencies } from '../../dependencies.ts';
 import { readPins } from '../../overlay/pins.ts';
@@ -44,20 +46,27 @@ const isRestored = ({ folders }: RestorePlan, path: string): boolean =>
   folders.some((folder) => isWithin(path, folder.path));
 
 /** A replaced overlay folder has a new inode. If it is empty, it would look like the mount point of a missing disk. */
-export function resetPins({ state }: Dependencies, plan: RestorePlan): void {
-  const pins = [...readPins(state, plan.target)];
-  if (pins.length > 0)
-    state.stack.overlayPins.put(
-      plan.target,
-      pins.map(([path, pin]) => [path, isRestored(plan, path) ? { ...pin, inode: '' } : pin]),
-    );
+export function resetPins({ state, store }: Dependencies, plan: RestorePlan, targets: readonly SwitchTarget[]): void {
+  const isReplaced = (location: string): boolean =>
+    targets.some(({ live }) => live.kind !== 'volume' && isWithin(location, live.path));
+  const neighbours = store.allApplied().filter(({ stack }) => getNodeName(stack) === getNodeName(plan.target));
+  for (const stack of new Set([plan.target, ...neighbours.map(({ stack }) => stack)])) {
+    const pins = [...readPins(state, stack)];
+    const isStale = ([path, { location }]: (typeof pins)[number]): boolean =>
+      isReplaced(location) || (stack === plan.target && isRestored(plan, path));
+    if (pins.some(isStale))
+      state.stack.overlayPins.put(
+        stack,
+        pins.map((pin) => (isStale(pin) ? [pin[0], { ...pin[1], inode: '' }] : pin)),
+      );
+  }
 }
 
 /** Tells the next deploy from git that the overlay has the archived version of its tracked files. */
 export function recordOverlayFiles({ state, store }: Dependencies, plan: RestorePlan): void {
-  const record = state.stack.overlayFiles.get(plan.target);
+  const record = state.stack.overlayFiles.get(plan.target) ?? { written: {}, preexisting: [] };
   const mounted = store.applied(plan.target)?.desired.overlay?.paths ?? [];
-  if (!record) return;
+  if (mounted.length === 0) return;
   const isReplaced = (path: string): boolean => isRestored(plan, path) && mounted.some((used) => isWithin(path, used));
   const written = Object.fromEntries([
     ...Object.entries(record.written).filter(([path]) => !isReplaced(path)),

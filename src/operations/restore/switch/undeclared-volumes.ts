@@ -17,7 +17,7 @@ import { findAnonymousVolume, keepsVolumeName } from '../plan/private-data.ts';
  */
 export async function placeUndeclaredVolume(
   ctx: OperationContext,
-  { stack, target }: RestorePlan,
+  { stack, target, made }: RestorePlan,
   manifest: Manifest,
   { key, live: name, anonymous, payload, driverOpts, labels }: StagedVolume,
   signal: AbortSignal,
@@ -26,7 +26,9 @@ export async function placeUndeclaredVolume(
   const { payloads } = requireArchiveTools(ctx.deps);
   if (anonymous && (await findAnonymousVolume(ctx, target, anonymous)) !== name)
     throw new Fault('PLAN_STALE', `service ${anonymous.service} no longer mounts the anonymous volume ${name}`);
-  const original = manifest.volumes.find((volume) => volume.key === key && keepsVolumeName(stack, target, volume));
+  const original = manifest.volumes.find(
+    (volume) => volume.key === key && keepsVolumeName(stack, target, volume, made.private),
+  );
   const create: NewVolume = {
     kind: 'volume',
     name,

@@ -16,6 +16,7 @@ import { canonicalJson } from '../../../../engine/digest.ts';
 import type { QuiescedContainer } from '../../../../state/records/quiesce.ts';
 import type { OperationContext } from '../../../context.ts';
 import { editService, POLL_MS, stopServices } from './stop-services.ts';
+import { assertNoTaskData } from './task-storage.ts';
 
 /** A server that cannot start usually exits within this time. */
 const STABLE_MS = 1_000;
@@ -75,21 +76,23 @@ export async function planServiceQuiesce(
   signal: AbortSignal,
 ): Promise<readonly QuiescedContainer[]> {
   const swarm = await ctx.deps.swarm.observe(signal);
-  return listActiveServices(swarm, project)
-    .filter((service) => (modes.get(getServiceKey(service, project)) ?? 'none') !== 'none')
-    .map((service): QuiescedContainer => {
-      const { ID, Spec } = service;
-      const obstacle = findStopObstacle(swarm, service);
-      if (obstacle !== null) throw new Fault('LOCK_HELD', `cannot stop service ${Spec.Name}: ${obstacle}`);
-      const pin = choosePin(swarm, service);
-      return {
-        id: ID,
-        how: 'stop',
-        // A service that is still on its way to a stop is waited for, and stays stopped.
-        service: { name: Spec.Name, ...(pin ? { pin } : {}), ...(isStoppedSpec(Spec) ? { wasStopped: true } : {}) },
-        ...(isBack(swarm, service) ? {} : { wasFailing: true }),
-      };
-    });
+  const services = listActiveServices(swarm, project).filter(
+    (service) => (modes.get(getServiceKey(service, project)) ?? 'none') !== 'none',
+  );
+  await assertNoTaskData(ctx, swarm, project, services, 'keep the service running with `backup.quiesce: none`', signal);
+  return services.map((service): QuiescedContainer => {
+    const { ID, Spec } = service;
+    const obstacle = findStopObstacle(swarm, service);
+    if (obstacle !== null) throw new Fault('LOCK_HELD', `cannot stop service ${Spec.Name}: ${obstacle}`);
+    const pin = choosePin(swarm, service);
+    return {
+      id: ID,
+      how: 'stop',
+      // A service that is still on its way to a stop is waited for, and stays stopped.
+      service: { name: Spec.Name, ...(pin ? { pin } : {}), ...(isStoppedSpec(Spec) ? { wasStopped: true } : {}) },
+      ...(isBack(swarm, service) ? {} : { wasFailing: true }),
+    };
+  });
 }
 
 export function quiesceServices(

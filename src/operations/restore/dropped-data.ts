@@ -1,0 +1,54 @@
+// Names the live data that the restored version of a stack does not mount, such as a folder that a later commit added.
+import { contains, type Location } from '../../core/storage/location.ts';
+import { isSameData } from '../../core/storage/record.ts';
+import { listObservedUses, listOtherUses, mergeUses } from '../../core/storage/stack-uses.ts';
+import { listModelUses } from '../../core/storage/uses.ts';
+import { publishEvent } from '../../state/event-bus.ts';
+import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
+import { checkStorage } from '../storage/check-storage.ts';
+import { toLeftBehind } from '../storage/review-deploy.ts';
+import { createLocator } from '../storage/swarm-nodes.ts';
+import type { RestoreJournal } from './restore-journal.ts';
+
+/** Call it before the switch removes the containers. The restore itself reports the data that it replaces. */
+export async function recordLiveUses(journal: RestoreJournal): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const applied = ctx.deps.store.applied(plan.target);
+  if (!applied || record.liveUses || record.switch) return;
+  const { observed, absent } = mergeUses(
+    listObservedUses(applied.desired, await ctx.observer.observeFor(applied)),
+    ctx.deps.state.stack.storage.get(plan.target)?.uses ?? [],
+  );
+  const isReplaced = (location: Location): boolean =>
+    plan.replaced.some(({ kind, name }) =>
+      kind === 'volume'
+        ? location.kind === 'volume' && location.name === name
+        : contains({ kind: 'path', node: location.node, path: name }, location),
+    );
+  const liveUses = [...observed, ...absent].filter((use) => !use.isEphemeral && !isReplaced(use.location));
+  if (liveUses.length > 0) journal.save({ liveUses });
+}
+
+/** `evaluated` is the deployed stack. `get` then shows the data as it does after a commit. It is idempotent. */
+export async function nameDroppedData(journal: RestoreJournal, evaluated: EvaluatedStack): Promise<void> {
+  const { ctx, plan, record } = journal;
+  const { deps } = ctx;
+  const { index, resolved } = evaluated;
+  if (!record.liveUses) return;
+  const declared = listModelUses(await resolved.modelText(), { node: ctx.node.name, index });
+  const findings = await checkStorage({
+    stack: plan.target,
+    before: record.liveUses,
+    after: [...listObservedUses(resolved.desired, index), ...declared],
+    others: listOtherUses(resolved.desired, index),
+    locate: createLocator(deps, index),
+  });
+  const stored = deps.state.stack.storage.get(plan.target) ?? { atMs: 0, uses: [], leftBehind: [] };
+  const entries = findings.map((finding) => toLeftBehind(deps, evaluated, finding));
+  const added = entries.filter((entry) => !stored.leftBehind.some((known) => isSameData(known, entry)));
+  for (const { service, target, message } of entries) journal.report(`mount ${target} of ${service}`, message);
+  if (added.length === 0) return;
+  deps.state.stack.storage.put(plan.target, { ...stored, leftBehind: [...stored.leftBehind, ...added] });
+  for (const { message, revision } of added)
+    publishEvent(deps, { stack: plan.target, level: 'warning', reason: 'VolumeLeft', message, revision });
+}

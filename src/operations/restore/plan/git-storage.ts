@@ -1,0 +1,55 @@
+// Finds the restored data that the stack would stop mounting once it follows git.
+import { join } from 'node:path';
+import type { Manifest } from '../../../core/archive/manifest.ts';
+import { Fault } from '../../../core/fault.ts';
+import type { Generation } from '../../../core/render/variant.ts';
+import { compareStorage } from '../../../core/storage/compare-storage.ts';
+import { formatLocation } from '../../../core/storage/location.ts';
+import { listModelUses, type Use } from '../../../core/storage/uses.ts';
+import type { RestorePlan } from '../../../state/records/restore-plan.ts';
+import type { OperationContext } from '../../context.ts';
+import { InvalidStack } from '../../resolve/invalid-stack.ts';
+import type { FleetSnapshot } from '../../source/fleet-reader.ts';
+import { getTreeDir } from '../../stack-paths.ts';
+import { toTreeName } from './overlay-data.ts';
+
+/** The context's source must serve the plan's commit. `generation` is the stack's after the switch. */
+export async function listDataDroppedByGit(
+  ctx: OperationContext,
+  { target, commit }: RestorePlan,
+  { mounts = [] }: Manifest,
+  { live, generation }: { readonly live: FleetSnapshot | null; readonly generation: Generation | null },
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  if (!live?.fleet.stacks.has(target) || mounts.length === 0) return [];
+  const tree = getTreeDir(ctx.deps.settings.stateDir, target);
+  async function listUses(snapshot: FleetSnapshot, inherited: readonly Use[]): Promise<readonly Use[]> {
+    const stack = snapshot.fleet.stacks.get(target);
+    if (!stack) return [];
+    const options = { generation: generation ?? { volumes: {}, folders: {} } };
+    const resolved = await ctx.resolver.resolve(stack, snapshot, signal, options);
+    const { directory = '', paths = [] } = resolved.desired.overlay ?? {};
+    // Whether a relative path is in the overlay is decided by the restore, and git then follows that.
+    return listModelUses(await resolved.modelText(signal), { node: ctx.node.name, inherited }).map((use) => {
+      const { location } = use;
+      const path = paths.find((used) => location.kind === 'path' && join(directory, used) === location.path);
+      return path === undefined
+        ? use
+        : { ...use, location: { kind: 'path', node: location.node, path: join(tree, toTreeName(path)) } };
+    });
+  }
+  try {
+    const restored = await listUses(await ctx.reader.read(commit), []);
+    const isArchived = ({ service, target }: Use): boolean =>
+      mounts.some((mount) => mount.status === 'captured' && mount.service === service && mount.target === target);
+    return compareStorage(restored, await listUses(live, restored)).flatMap(({ use, replacement }) =>
+      replacement && use.isWritable && isArchived(use)
+        ? `${use.target} of ${use.service} is restored to ${formatLocation(use.location)}, but git mounts ${formatLocation(replacement.location)} there`
+        : [],
+    );
+  } catch (error) {
+    // A restore must not depend on a valid fleet. The deploy from git is checked like any other.
+    if (signal.aborted || !(error instanceof Fault || error instanceof InvalidStack)) throw error;
+    return [];
+  }
+}
