@@ -12,6 +12,8 @@ export interface FileOwnership {
   readonly isNew?: boolean;
   /** The service's version stays without a conflict, even when git changes the file. */
   readonly winsConflicts?: boolean;
+  /** A restore writes its own version of this file, so content without a record is saved and replaced. */
+  readonly isDeclaration?: boolean;
 }
 
 export interface FileToWrite extends FileOwnership {

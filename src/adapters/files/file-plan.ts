@@ -87,6 +87,7 @@ async function planExisting(
   if (force) return { ...replace, savesCopy: true };
   if (file.keepsEdits && (known.facts !== '' || file.winsConflicts))
     return keepOrConflict(file, known, file.path, 'was changed both on disk and in git since Windlass wrote it');
+  if (file.isDeclaration && !file.keepsEdits) return { ...replace, savesCopy: true };
   // Without a record, content that git has is an older checkout. A link target is short enough to match by chance.
   if (oid !== null && stats.isFile() && (await input.isKnown?.(oid))) return { ...replace, savesCopy: true };
   return keepOrConflict(

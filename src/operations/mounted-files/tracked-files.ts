@@ -63,6 +63,7 @@ export async function describeFiles(deps: Dependencies, subject: ResolvedStack):
       ...file,
       ...rules,
       inPlace: isUnderPlaintext || keepsWrites || reactions.includes('signal'),
+      isDeclaration: file.path === stack.place.file,
       winsConflicts:
         isFromArchive || replacedByRestore.some((folder) => file.path !== folder && isWithin(file.path, folder)),
     };

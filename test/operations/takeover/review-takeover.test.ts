@@ -137,6 +137,19 @@ it.each([
   expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [] } }]);
 });
 
+it('replaces the stack.yaml that a restore wrote, after a loss of the state', async () => {
+  push({ web: {} });
+  await sim.apply();
+  writeFileSync(
+    join(sim.dir, 'stacks/shop/tree/shop/stack.yaml'),
+    '{ apiVersion: windlass/v1, kind: Stack, name: shop }',
+  );
+  loseState();
+  push({ web: { environment: { A: 'one' } } });
+  expect((await sim.apply())?.failures.size).toBe(0);
+  expect(await sim.evaluate()).toMatchObject([{ diff: { changes: [] } }]);
+});
+
 it('counts only removed and replaced settings of a Swarm service as lost', () => {
   const spec = (container: object) => ({
     Name: 'web',
