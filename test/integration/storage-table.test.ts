@@ -109,7 +109,7 @@ describe('on Compose', { timeout: 400_000 }, () => {
     const containers = docker('ps', '-aq', '--filter', `name=^${NAME}`).split('\n').filter(Boolean);
     if (containers.length > 0) docker('rm', '--force', '--volumes', ...containers);
     const volumes = docker('volume', 'ls', '-q').split('\n');
-    docker('volume', 'rm', '--force', NAME, ...volumes.filter((name) => name.startsWith(NAME) || table.hasSeen(name)));
+    docker('volume', 'rm', '--force', NAME, ...volumes.filter((name) => name.includes(NAME) || table.hasSeen(name)));
     for (const folder of [overlay, data]) rmSync(folder, { recursive: true, force: true });
   }
 

@@ -16,6 +16,7 @@ const KEYS = {
     storage: 'storage/',
     retiredMarks: 'retired-mark/',
     pulledImages: 'pulled-images/',
+    digestAliases: 'digest-aliases/',
     builtImages: 'built-images/',
     healTimes: 'heals/',
     createdContainers: 'created/',
@@ -99,6 +100,7 @@ const KEYS = {
     heartbeat: 'controller',
     salt: 'salt',
     overlay: 'overlay',
+    storeSecrets: 'store-secret/',
     engines: 'engine/',
     clusters: 'cluster/',
     pendingTriggers: 'nudge/',
@@ -145,7 +147,18 @@ describe('clearStack', () => {
 
   it.each<[ClearOccasion, string[]]>([
     ['reset', []],
-    ['uninstall', ['reusable-payloads/', 'installing/', 'created/', 'image-check/', 'rejected-images/', 'refused/']],
+    [
+      'uninstall',
+      [
+        'reusable-payloads/',
+        'installing/',
+        'created/',
+        'image-check/',
+        'rejected-images/',
+        'refused/',
+        'digest-aliases/',
+      ],
+    ],
     [
       'purge',
       [
@@ -159,6 +172,7 @@ describe('clearStack', () => {
         'left-data/',
         'storage/',
         'pulled-images/',
+        'digest-aliases/',
       ],
     ],
     [
@@ -173,6 +187,7 @@ describe('clearStack', () => {
         'left-data/',
         'storage/',
         'pulled-images/',
+        'digest-aliases/',
         'reusable-payloads/',
         'heals/',
         'secrets/',

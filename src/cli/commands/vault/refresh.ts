@@ -5,7 +5,7 @@ import { EXIT } from '../../exit-codes.ts';
 
 export const refresh: Command = {
   path: ['vault', 'refresh'],
-  summary: 'read the secrets of external stores again, as after a rotation',
+  summary: 'read the secrets of external stores again',
   details: 'The controller, or the next `apply`, then recreates the services whose values changed.',
   usage: '',
   example: 'windlass vault refresh',
