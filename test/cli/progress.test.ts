@@ -17,7 +17,9 @@ it.each([[['apply', '--yes']], [['reconcile', '--all']]])('%j shows idle steps o
   const quiet = await windlass(createFleet(), argv);
   const verbose = await windlass(createFleet(), [...argv, '--verbose'], { tty: true });
   expect(verbose.err).toContain('shop converge: done');
-  expect(quiet.err).toMatch(/shop: starting web\n.*\nshop: done in \S+\n1 deployed\n$/);
+  expect(quiet.err).toMatch(
+    /shop: starting web\nshop: Container shop-web-1 Started\n.*\nshop: done in \S+\n1 deployed\n$/,
+  );
   for (const idle of ['not applicable', 'satisfied']) {
     expect(verbose.err).toContain(idle);
     expect(quiet.err).not.toContain(idle);
@@ -44,7 +46,14 @@ it.each([false, true])('announces each change once, with tty %s', async (tty) =>
     stripVTControlCharacters(err)
       .replace(/ in \S+/, '')
       .split('\n'),
-  ).toEqual(['shop: starting web', 'shop: waiting until the services are stable', 'shop: done', '1 deployed', '']);
+  ).toEqual([
+    'shop: starting web',
+    ...[1, 2, 3].map((replica) => `shop: Container shop-web-${replica} Started`),
+    'shop: waiting until the services are stable',
+    'shop: done',
+    '1 deployed',
+    '',
+  ]);
 });
 
 it('names the busy stacks after a silence, until the run ends', async () => {
