@@ -3,9 +3,10 @@ import { afterAll, it } from 'vitest';
 import { parseSeeds } from '../simulation/seeds.ts';
 import { formatSteps, type Outcome, runHistory } from './history.ts';
 
+/** The default seeds are those of CI: cheap ones that have a move, a takeover, hooks, a restore and a rollback. */
 const VARIANTS = [
-  { nodes: 2, variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '1' },
-  { nodes: 1, variable: 'WINDLASS_SEEDS', byDefault: '1-3' },
+  { nodes: 2, variable: 'WINDLASS_TWO_NODE_SEEDS', byDefault: '15' },
+  { nodes: 1, variable: 'WINDLASS_SEEDS', byDefault: '1000,1007' },
 ] as const;
 
 const shrinks = Boolean(process.env.WINDLASS_SHRINK);

@@ -1,5 +1,5 @@
 // Waits until the stack is at rest (G5, G6), and then asks all the other judges.
-import { dropsData, getJobService, type Project } from '../model/project.ts';
+import { dropsData, getJobService, listActive, type Project } from '../model/project.ts';
 import { findCondition, type StackStatus } from '../system/windlass.ts';
 import type { Version, World } from '../system/world.ts';
 import { JobLog, requireBracket, requireNoDeployHooks, requireNoOpenPhase, requireOperation } from './job-log.ts';
@@ -87,13 +87,13 @@ export class Judge {
     });
   }
 
-  /** Requires that `version` runs with all data, and that it got there as the guarantees say. */
-  async check(version: Version, { replaced = [], operation }: Circumstances = {}): Promise<void> {
+  /** Requires that `version` runs with all data, and got there as the guarantees say. Returns whether a service changed. */
+  async check(version: Version, { replaced = [], operation }: Circumstances = {}): Promise<boolean> {
     const { engine, name, versions } = this.#world;
     const { project } = version;
     const last = this.#last;
     const expected = await this.#plain.readView(version);
-    const actual = await readView(engine, name, project);
+    const actual = addCompletedOneShots(await readView(engine, name, project), last?.actual ?? [], project);
     requireSameView(actual, expected);
     await this.records.checkSingleCopy();
     await this.records.check(project);
@@ -117,12 +117,19 @@ export class Judge {
     }
     this.#last = { version, expected, actual };
     this.#judgedCommits = versions.length;
+    return changed.length > 0;
   }
 
   #listProjectsSinceVerdict(): Project[] {
     const commits = this.#world.versions.slice(this.#judgedCommits);
     return [...(this.#last ? [this.#last.version] : []), ...commits].map(({ project }) => project);
   }
+}
+
+/** A one-shot that has completed does not run again only because its container is gone, so its last run counts. */
+function addCompletedOneShots(view: View, earlier: View, project: Project): View {
+  const gone = listActive(project).filter(({ name, isOneShot }) => isOneShot && selectService(view, name).length === 0);
+  return [...view, ...gone.flatMap(({ name }) => selectService(earlier, name))];
 }
 
 /** Lists the services with a change to their definition that Compose's hash leaves out. */

@@ -46,9 +46,7 @@ export async function expectHead(scene: Scene, circumstances: Circumstances = {}
     await push(scene, { project: before.project, description: 'refused, so revert' });
     if ((await judge.waitForHead()) === 'refused') throw new Violation('G5', 'the revert is refused too');
   }
-  await judge.check(world.head, circumstances);
-  const applied = (await world.readStatus())?.applied?.revision;
-  const isNew = world.versions.findIndex(({ commit }) => commit === applied) > world.versions.indexOf(before);
+  const isNew = await judge.check(world.head, circumstances);
   model.hasEarlierVersion ||= isNew && model.phase === 'ready';
   model.phase = 'ready';
 }
