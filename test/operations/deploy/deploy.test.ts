@@ -39,6 +39,22 @@ describe('converging', () => {
     expect(sim.world.mutatingCalls()).toEqual([]);
   });
 
+  it('fails long before its timeout if a container is removed while the stack settles, and creates it in the retry', async () => {
+    const sim = await deployed();
+    sim.source.push({ 'stacks/shop/compose.yaml': twoServices('windlass-test/busybox:2') });
+    const { id } = sim.world.container('shop-side-1');
+    const startMs = sim.clock.nowMs();
+    const removal = sim.clock.sleep(sim.deps.settings.settleMs / 2).then(() => sim.world.remove(id));
+    expect((await sim.apply())?.failures.get('shop')).toMatchObject({
+      code: 'SERVICE_CRASHED',
+      data: { service: 'side' },
+    });
+    await removal;
+    expect(sim.clock.nowMs() - startMs).toBeLessThan(60_000);
+    expect((await sim.apply())?.failures.size).toBe(0);
+    expect(sim.world.container('shop-side-1').id).not.toBe(id);
+  });
+
   it('a README commit in a repository of stacks deploys nothing', async () => {
     const sim = await deployed();
     sim.source.push({ 'README.md': 'hello', 'stacks/shop/NOTES.md': 'note' });

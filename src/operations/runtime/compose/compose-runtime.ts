@@ -23,6 +23,9 @@ import { ConvergeRun } from './converge-run.ts';
 import { drainContainers, retireContainers } from './retire.ts';
 import { estimateRolloutMs } from './rollout.ts';
 
+/** How long a settling deploy waits for the controller to heal a removed container. */
+const MAX_MISSING_MS = 15_000;
+
 export class ComposeRuntime implements StackRuntime {
   readonly usesProjectFolder = true;
   readonly #deps: Dependencies;
@@ -69,6 +72,7 @@ export class ComposeRuntime implements StackRuntime {
   /** Only the restarts since the first evaluation count against a container. */
   watchHealth(): (stack: EvaluatedStack) => Health {
     const initialRestarts = new Map<string, number>();
+    let missingSinceMs: number | null = null;
     return ({ resolved: { desired }, index, applied }) => {
       const containers = listProjectContainers(index, desired.project);
       const restarts = new Map<string, number>();
@@ -79,7 +83,17 @@ export class ComposeRuntime implements StackRuntime {
         if (!initialRestarts.has(container.id)) initialRestarts.set(container.id, count);
         restarts.set(container.id, count - (initialRestarts.get(container.id) ?? 0));
       }
-      return assessHealth(desired, containers, applied, restarts);
+      const health = assessHealth(desired, containers, applied, restarts);
+      // If no heal brings a removed container back, the deploy has to fail, so that its retry does.
+      const removed = health.problems.filter(({ containerId }) => containerId === null);
+      const nowMs = this.#deps.clock.nowMs();
+      missingSinceMs = removed.length === 0 ? null : (missingSinceMs ?? nowMs);
+      if (health.state !== 'waiting' || nowMs - (missingSinceMs ?? nowMs) < MAX_MISSING_MS) return health;
+      return {
+        ...health,
+        state: 'failed',
+        problems: removed.map((problem) => ({ ...problem, code: 'SERVICE_CRASHED' })),
+      };
     };
   }
 
