@@ -1,6 +1,7 @@
 // The steps that copy data or lose Windlass's records of it: backups, signed restores and moves, and a lost state.
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Sightings } from '../judges/records.ts';
 import { Violation, waitFor } from '../judges/violation.ts';
 import type { Choices } from '../model/choices.ts';
 import { listDataKeys } from '../model/project.ts';
@@ -52,6 +53,17 @@ async function loseState({ model, world, judge, note }: Scene, choices: Choices)
   // The new controller does not trust the old one's archives.
   model.backup = null;
 }
+
+/**
+ * Leaves out a folder that Compose has passed on to the anonymous volume that took its place. Git no longer lists it
+ * in `backup.hostPaths`, so the archive is partial.
+ */
+const listCaptured = (records: Sightings): string =>
+  [...records]
+    .filter(([, { key, name, path }]) => !(key?.startsWith('anonymous') && name === path))
+    .map(([number]) => number)
+    .sort()
+    .join();
 
 export const MOVE: Step = {
   name: 'move to another node',
@@ -124,8 +136,11 @@ export const DATA_STEPS: readonly Step[] = [
       }
       await judge.waitForHold();
       const visible = await judge.records.read(version.project);
-      if ([...visible.keys()].sort().join() !== [...records.keys()].sort().join())
-        throw new Violation('G6', `records ${[...records.keys()]} were archived, and ${[...visible.keys()]} restored`);
+      if (listCaptured(visible) !== listCaptured(records))
+        throw new Violation(
+          'G6',
+          `records ${listCaptured(records)} were archived, and ${listCaptured(visible)} restored`,
+        );
       const stillCached = await judge.records.read(version.project, 'cache/records');
       for (const [number, { key }] of project.excludesCache ? cached : [])
         if (key?.startsWith('volume') && listDataKeys(version.project).includes(key) && !stillCached.has(number))
