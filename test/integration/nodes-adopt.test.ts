@@ -98,7 +98,9 @@ it('follows the .env on the node, and writes tracked files into its checkout', {
   writeToCheckout('attic', { 'shop/.env': 'DB_PASSWORD=only-in-the-edited-file\n' });
   fleet.push({ 'shop/site/index.html': 'two' });
   await windlass('apply', 'shop@attic', '--yes');
-  expect(await attic.docker('exec', 'shop-db-1', 'sh', '-c', 'echo $POSTGRES_PASSWORD')).toBe('only-in-the-edited-file');
+  expect(await attic.docker('exec', 'shop-db-1', 'sh', '-c', 'echo $POSTGRES_PASSWORD')).toBe(
+    'only-in-the-edited-file',
+  );
   expect(await attic.docker('exec', 'shop-web-1', 'cat', '/site/index.html', '/site/upload')).toBe('two, uploaded');
 });
 
