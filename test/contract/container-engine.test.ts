@@ -258,6 +258,7 @@ describe.each([
           project: target.project,
           key: 'data',
           configHash: hashes.volumes.get('data'),
+          isInMemory: true,
         },
       ]);
       const image = observed.images.find((candidate) => candidate.tags.includes('windlass-test/web:1'));

@@ -154,7 +154,9 @@ describe('failures during apply', () => {
     docker('compose', '--project-directory', join(fleet.clone, 'stacks', name), 'up', '-d');
     const before = containersOf(name);
     expect((await fleet.windlass('validate')).out).toMatch(/COMPOSE_VARIABLE_UNSET.*no value for DOMAIN/);
-    expect((await fleet.windlass('apply', '--yes')).out).toMatch(/DATA_NOT_ADOPTED.*DOMAIN.*windlass vault set/s);
+    expect((await fleet.windlass('apply', '--yes')).out).toMatch(
+      /no value for DOMAIN.*DATA_NOT_ADOPTED.*environment\.A.*windlass vault set/s,
+    );
     fleet.push({ [`stacks/${name}/stack.yaml`]: `${stack}vars: { DOMAIN: example.org }\n` });
     expect([(await fleet.windlass('apply', '--yes')).code, containersOf(name)]).toEqual([0, before]);
   });
@@ -280,7 +282,8 @@ describe('failures under the controller', () => {
         oneoff: 'False',
         'project.working_dir': '/home/somebody',
       }).flatMap(([key, value]) => ['--label', `com.docker.compose.${key}=${value}`]),
-      ...sleeps,
+      // It has the settings of its successor, so that the takeover loses none.
+      ...['--network', 'none', '--stop-timeout', '0', 'windlass-test/busybox:1', 'sleep', '2147483647'],
     );
   });
   afterAll(async () => {

@@ -6,6 +6,7 @@ import { type OpenDependencies, openDependencies } from '../../src/bootstrap/dep
 import { Fault } from '../../src/core/fault.ts';
 import { backup } from '../../src/operations/backup/backup.ts';
 import { OperationContext } from '../../src/operations/context.ts';
+import { runClone } from '../../src/operations/restore/clone/clone.ts';
 import { planClone } from '../../src/operations/restore/clone/plan-clone.ts';
 import { planRestore } from '../../src/operations/restore/plan/plan-restore.ts';
 import { restore } from '../../src/operations/restore/restore.ts';
@@ -285,11 +286,18 @@ volumes:
     expect(err).toContain('archives.helperImage');
     writeFileSync(join(device, 'file'), 'new');
     await expect(planned({ stack, archive: out.trim() })).rejects.toThrow('--target');
-    expect(await planClone(ctx, { kind: 'Move', stack, target }, never)).toMatchObject({
-      why: expect.stringContaining('declare it external'),
-    });
     await run('nas', { stack, target, archive: out.trim() });
     expect([stack, target].map((name) => exec(`${name}-web-1`, 'cat', '/data/file'))).toEqual(['new', 'old']);
+
+    // A move needs no copy, because the moved stack mounts the same device.
+    const moved = `${STACK}-nas3`;
+    fleet.owns(moved);
+    const move = await planClone(ctx, { kind: 'Move', stack, target: moved }, never);
+    const backUpSource = async (name: string, move?: string, skipped?: readonly string[]) =>
+      (await backup(ctx, name, { signal: never, move, skipped })).archive;
+    await runClone(ctx, move.plan, { signal: never, backup: safety, backUpSource, id: 'nas-move' });
+    writeFileSync(join(device, 'file'), 'newer');
+    expect(exec(`${moved}-web-1`, 'cat', '/data/file')).toBe('newer');
   });
 
   it('rolls back if the restored stack fails to start', async () => {

@@ -161,12 +161,16 @@ function ensureVolumes(engine: SimEngine, { model, input, hashes, order }: Proje
       }
       const hash = hashes.volumes.get(mount.source) ?? '';
       if (found === undefined) {
-        engine.addVolume(name, {
-          ...(definition.labels ?? {}),
-          [composeLabel.project]: input.project,
-          [composeLabel.volume]: mount.source,
-          [composeLabel.configHash]: hash,
-        });
+        engine.addVolume(
+          name,
+          {
+            ...(definition.labels ?? {}),
+            [composeLabel.project]: input.project,
+            [composeLabel.volume]: mount.source,
+            [composeLabel.configHash]: hash,
+          },
+          definition.driver_opts,
+        );
         input.note?.(`Volume ${name} Created`);
       } else if (
         found.labels[composeLabel.project] === input.project &&

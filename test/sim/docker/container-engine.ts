@@ -246,8 +246,8 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
             configHash: labels[composeLabel.configHash] ?? '',
             internal,
           })),
-          volumes: [...engine.volumes.values()].map(({ name, labels }) =>
-            toObservedVolume({ Name: name, Labels: labels }),
+          volumes: [...engine.volumes.values()].map(({ name, labels, options }) =>
+            toObservedVolume({ Name: name, Labels: labels, Options: options ?? null }),
           ),
           images: listImages(engine),
         };

@@ -68,6 +68,7 @@ export interface SimNetwork {
 }
 
 export interface SimVolume {
+  readonly options?: Readonly<Record<string, string>>;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   owner: { readonly mode: string; readonly uid: number; readonly gid: number } | null;
@@ -200,9 +201,9 @@ export class SimEngine {
     });
   }
 
-  addVolume(name: string, labels: Readonly<Record<string, string>>): SimVolume {
+  addVolume(name: string, labels: Readonly<Record<string, string>>, options?: SimVolume['options']): SimVolume {
     assertValidName(name);
-    const volume: SimVolume = { name, labels, owner: null };
+    const volume: SimVolume = { name, labels, owner: null, ...(options && { options }) };
     this.volumes.set(name, volume);
     this.#emit({ kind: 'volume', action: 'create', id: name, project: labels[composeLabel.project] ?? '' });
     return volume;
