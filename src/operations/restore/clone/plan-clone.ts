@@ -78,7 +78,7 @@ export function toRestoreRequest(
 /** With `planned`, only the payloads that the restore uses count, because an override may have changed the mounts. */
 export function toArchivedData(
   manifest: Manifest,
-  planned?: { readonly plan: RestorePlan; readonly model: string },
+  planned?: { readonly plan: RestorePlan; readonly getModel: () => string },
 ): ArchivedData {
   const used = planned && [...planned.plan.volumes, ...planned.plan.folders].map(({ payload }) => payload);
   const payloads = manifest.payloads
@@ -87,7 +87,7 @@ export function toArchivedData(
   const rebuilt = listVolumesToCreate(manifest).flatMap(({ key, payload }) =>
     payload === null ? { kind: 'volume' as const, name: key } : [],
   );
-  return { payloads: [...payloads, ...rebuilt], ...(planned && { model: planned.model }) };
+  return { payloads: [...payloads, ...rebuilt], ...(planned && { model: planned.getModel() }) };
 }
 
 /** Plans a clone or move without changing any stack. Throws a Fault if the request cannot run. */

@@ -254,7 +254,7 @@ export async function planRestore(
     ...switching.lines,
     ...lines,
   ];
-  return { kind: 'plan', plan: { ...plan, lines: description }, desired, model, origins, droppedByGit };
+  return { kind: 'plan', plan: { ...plan, lines: description }, desired, getModel: () => model, origins, droppedByGit };
 }
 
 /**

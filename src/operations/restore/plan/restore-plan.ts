@@ -8,8 +8,8 @@ export type RestorePlanResult =
       readonly kind: 'plan';
       readonly plan: RestorePlan;
       readonly desired: Desired;
-      /** The resolved model, which mounts the staged data. */
-      readonly model: string;
+      /** The resolved model, which mounts the staged data. It holds secrets, so it must not be printed with the rest. */
+      readonly getModel: () => string;
       readonly origins: readonly OverlayOrigin[];
       /** Describes the restored data that git's version of the stack does not mount. */
       readonly droppedByGit: readonly string[];
