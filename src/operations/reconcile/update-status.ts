@@ -37,7 +37,8 @@ export function updateStackStatus(
   },
 ): StatusUpdate {
   const { store, clock } = deps;
-  const { evaluated, outcome } = result;
+  const { evaluated } = result;
+  const outcome = withRenewedAttempts(deps, stack, result.outcome);
   const nowMs = clock.nowMs();
   const revision = evaluated?.rolledBackFrom?.revision ?? evaluated?.snapshot.revision.commit ?? result.newest;
   if (evaluated) storeStorageUpdate(deps, evaluated);
@@ -62,4 +63,11 @@ export function updateStackStatus(
     requeue: status.requeue,
     event: publishEvent(deps, { ...status.event, stack, revision }),
   };
+}
+
+/** The operator may have asked for new attempts during the reconcile, and `wait` would take the old stall for their result. */
+function withRenewedAttempts({ store }: Dependencies, stack: string, outcome: Outcome): Outcome {
+  if (outcome.kind !== 'failed' || outcome.gaveUpAfter === undefined) return outcome;
+  const { gaveUpAfter: _attempts, ...retried } = outcome;
+  return store.attempt(stack)?.oneShotFailures === 0 ? retried : outcome;
 }
