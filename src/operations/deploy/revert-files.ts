@@ -1,7 +1,10 @@
 // Reverts the project folder after a deploy that failed before it replaced any server, as after a failed migration.
 // Otherwise the old containers would see the failed revision's files through their bind mounts.
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { asFault } from '../../core/fault.ts';
+import { listSources } from '../../core/state/desired.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import type { OperationContext } from '../context.ts';
 import { areFilesWritten } from '../mounted-files/tracked-files.ts';
 import type { EvaluatedStack } from '../resolve/evaluated-stack.ts';
 import type { DeployRun } from './deploy-run.ts';
@@ -45,7 +48,10 @@ async function revertOrWarn(run: DeployRun, name: string, evaluated: EvaluatedSt
     if (before.kind !== 'evaluated')
       throw before.kind === 'refused' ? before.fault : new Error('the stack is invalid at that revision');
     if (attempt?.touched && hasReplacedServers(before, evaluated)) return;
+    const exposed = await listExposedSources(ctx, before, evaluated);
     const conflicts = await rewriteAppliedFiles(run, before);
+    const { editedFiles } = deps.state.stack;
+    if (exposed.length > 0) editedFiles.put(name, [...new Set([...(editedFiles.get(name) ?? []), ...exposed])]);
     if (conflicts.length === 0) return;
     const more = conflicts.length > MAX_FILES_SHOWN ? [`and ${conflicts.length - MAX_FILES_SHOWN} more`] : [];
     emitWarning(
@@ -63,5 +69,38 @@ function hasReplacedServers(applied: EvaluatedStack, failed: EvaluatedStack): bo
     ({ repair, cause, service }) =>
       (repair === 'recreate' || repair === 'remove' || cause === 'content-changed') &&
       services.some(({ name, oneShot, mounts }) => name === service && oneShot !== true && mounts.length > 0),
+  );
+}
+
+/**
+ * Lists the changed mounts of the servers that a pre hook has started again, as when it undoes its scaling. They have read
+ * the failed revision's files, so they need the same repair as after an edit.
+ */
+async function listExposedSources(
+  ctx: OperationContext,
+  applied: EvaluatedStack,
+  failed: EvaluatedStack,
+): Promise<readonly string[]> {
+  if (!Object.keys(failed.stack.hooks).some((phase) => phase.startsWith('pre_'))) return [];
+  const { project, services } = applied.resolved.desired;
+  const changed = services.flatMap(({ name, oneShot, mounts }) => {
+    const newer = failed.resolved.desired.services.find((service) => service.name === name)?.mounts ?? [];
+    return mounts
+      .filter(
+        ({ source, digest }) =>
+          oneShot !== true && newer.some((mount) => mount.source === source && mount.digest !== digest),
+      )
+      .map((mount) => ({ service: name, sources: listSources(mount) }));
+  });
+  if (changed.length === 0) return [];
+  const earlier = listProjectContainers(failed.index, project);
+  const started = listProjectContainers(await ctx.observer.observe([project]), project).filter(
+    ({ id, state, detail }) => {
+      const old = earlier.find((container) => container.id === id);
+      return state === 'running' && (!old || (old.detail !== null && old.detail.startedAt !== detail?.startedAt));
+    },
+  );
+  return changed.flatMap(({ service, sources }) =>
+    started.some((container) => container.service === service) ? sources : [],
   );
 }
