@@ -6,8 +6,9 @@ import type { Log } from '../core/status/log-entry.ts';
 
 export type Role = 'read-only' | 'operator';
 
-/** The token with which a request authenticated, without its value. */
+/** Who made a request. */
 export interface Caller {
+  /** A token's name, or the address of a person who signed in. Record it with each action. */
   readonly name: string;
   readonly role: Role;
 }
