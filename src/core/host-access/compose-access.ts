@@ -1,0 +1,149 @@
+// Lists the ways in which a resolved Compose project reaches the host.
+import { posix } from 'node:path';
+import { type Boundary, checkPath, type Grant, type HostAccess } from './host-access.ts';
+import { allowKeys, always, applyRules, asList, asMap, type Rule, type Rules, unless } from './key-rules.ts';
+
+/** Docker grants these anyway, so `cap_add` only undoes a `cap_drop`. */
+const DEFAULT_CAPABILITIES =
+  /^(?:CAP_)?(?:AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i;
+const REMOTE_CONTEXT = /^(?:https?:\/\/|docker-image:\/\/|service:)/;
+/** An image reference, or the long form of a cache that is not a folder. */
+const REGISTRY_CACHE = /^(?:[^=,]+|type=(?:registry|inline)(?:,(?:ref|mode|compression)=[^=,"]+)*)$/;
+
+const shareNamespace = (name: string): Rule =>
+  unless(/^(?:none|private|shareable|bridge|default|service:.+)$/, 'namespace', (value) =>
+    value === 'host' ? `uses the host's ${name} namespace` : `uses the ${name} namespace of ${value}`,
+  );
+
+const checkHooks: Rule = (hooks) =>
+  asList(hooks).some((hook) => asMap(hook).privileged)
+    ? [{ kind: 'privilege', description: 'runs a privileged command' }]
+    : [];
+
+const checkContext = (context: unknown, boundary: Boundary): readonly Grant[] =>
+  REMOTE_CONTEXT.test(String(context)) ? [] : checkPath(context, boundary, 'builds from');
+
+const BUILD_RULES: Rules = {
+  ...allowKeys(`args dockerfile_inline extra_hosts isolation labels no_cache no_cache_filter platforms provenance pull
+    sbom secrets shm_size tags target ulimits`),
+  context: checkContext,
+  additional_contexts: (others, boundary) => Object.values(asMap(others)).flatMap((one) => checkContext(one, boundary)),
+  dockerfile(file, boundary, { context }) {
+    const path = String(file).startsWith('/') ? String(file) : posix.join(String(context), String(file));
+    return path.startsWith('/') ? checkPath(path, boundary, 'builds from') : [];
+  },
+  cache_from: unless(REGISTRY_CACHE, 'path', () => 'reads a build cache that is not in a registry'),
+  cache_to: unless(REGISTRY_CACHE, 'path', () => 'writes a build cache that is not in a registry'),
+  network: unless(/^(?:none|default)$/, 'namespace', (name) => `builds in the network ${name}`),
+  privileged: always('privilege', 'has a privileged build'),
+  entitlements: unless(/^$/, 'privilege', (name) => `builds with the entitlement ${name}`),
+  ssh: always('socket', "builds with the controller's SSH agent or keys"),
+};
+
+function checkMount(mount: unknown, boundary: Boundary): readonly Grant[] {
+  const { type, source, read_only: isReadOnly } = asMap(mount);
+  if (type === 'bind') return checkPath(source, boundary, isReadOnly ? 'reads' : 'mounts');
+  const isPrivate = type === 'volume' || type === 'tmpfs' || type === 'image';
+  return isPrivate ? [] : [{ kind: 'unknown', description: `has a mount of type ${type}` }];
+}
+
+const SERVICE_RULES: Rules = {
+  ...allowKeys(`attach blkio_config cap_drop command configs container_name cpu_count cpu_percent cpu_period cpu_quota
+    cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset depends_on develop dns dns_opt dns_search domainname entrypoint
+    env_file environment expose extends external_links extra_hosts group_add healthcheck hostname image init isolation
+    label_file labels links mac_address mem_limit mem_reservation mem_swappiness memswap_limit networks oom_kill_disable
+    oom_score_adj pids_limit platform ports profiles pull_policy pull_refresh_after read_only restart scale secrets
+    shm_size stdin_open stop_grace_period stop_signal storage_opt sysctls tmpfs tty ulimits user working_dir`),
+  build: (build, boundary) => applyRules(BUILD_RULES, build, boundary),
+  volumes: (mounts, boundary) => asList(mounts).flatMap((mount) => checkMount(mount, boundary)),
+  volumes_from: unless(/^(?!container:)/, 'volume', (name) => `mounts the volumes of ${name}`),
+  volume_driver: unless(/^local$/, 'volume', (name) => `uses the volume driver ${name}`),
+  privileged: always('privilege', 'is privileged'),
+  cap_add: unless(DEFAULT_CAPABILITIES, 'privilege', (name) => `has the capability ${name}`),
+  security_opt: unless(/^no-new-privileges(?:[:=](?:true|false))?$/, 'privilege', (option) => `sets ${option}`),
+  runtime: unless(/^runc$/, 'privilege', (name) => `uses the runtime ${name}`),
+  // runc hands `org.systemd.property.*` to systemd, which can then run a command on the host.
+  annotations: always('privilege', 'passes annotations to the container runtime'),
+  post_start: checkHooks,
+  pre_stop: checkHooks,
+  use_api_socket: always('socket', 'uses the Docker socket'),
+  network_mode: shareNamespace('network'),
+  pid: shareNamespace('process'),
+  ipc: shareNamespace('IPC'),
+  uts: shareNamespace('UTS'),
+  cgroup: shareNamespace('cgroup'),
+  userns_mode: shareNamespace('user'),
+  cgroup_parent: unless(/^$/, 'namespace', (name) => `joins the cgroup ${name}`),
+  devices: (devices) =>
+    asList(devices).map((one) => ({ kind: 'device', description: `uses the device ${asMap(one).source ?? one}` })),
+  device_cgroup_rules: unless(/^$/, 'device', (rule) => `may open the devices ${rule}`),
+  gpus: always('device', "uses the host's GPUs"),
+  deploy: (deploy) =>
+    asList(asMap(asMap(asMap(deploy).resources).reservations).devices).length > 0
+      ? [{ kind: 'device', description: 'reserves devices of the host' }]
+      : [],
+  // The engine runs the other drivers itself, with the host's sockets, files and credentials.
+  logging: (logging, ...rest) =>
+    unless(/^(?:json-file|local|journald|none)$/, 'socket', (name) => `uses the log driver ${name}`)(
+      asMap(logging).driver,
+      ...rest,
+    ),
+};
+
+function checkVolumeOptions(options: unknown, boundary: Boundary): readonly Grant[] {
+  const { type, o: flags = '', device } = asMap(options);
+  const isBind = /(?:^|,)r?bind(?:,|$)/.test(String(flags));
+  if (isBind) return checkPath(device, boundary, 'mounts');
+  // The options of a network file system can hold its password.
+  return type === 'tmpfs' ? [] : [{ kind: 'volume', description: `has the host mount a ${type} file system` }];
+}
+
+const VOLUME_RULES: Rules = {
+  ...allowKeys('external labels'),
+  // The volume may exist already, and then it keeps its own options.
+  name: (name, { project }, { external }) =>
+    external || !String(name).startsWith(`${project}_`)
+      ? [{ kind: 'volume', description: `is ${name}, which is not the stack's own` }]
+      : [],
+  driver: unless(/^local$/, 'volume', (name) => `uses the driver ${name}`),
+  driver_opts: checkVolumeOptions,
+};
+
+const NETWORK_RULES: Rules = {
+  ...allowKeys('attachable enable_ipv4 enable_ipv6 external internal ipam labels'),
+  // Swarm also finds the host's network by its ID.
+  name: unless(/^(?!(?:host|[0-9a-f]{12,64}|[0-9a-z]{25})$)/, 'namespace', (name) => `is the engine's network ${name}`),
+  driver: unless(/^(?:bridge|overlay|default)$/, 'device', (name) => `uses the driver ${name}`),
+  driver_opts: (options) =>
+    Object.entries(asMap(options)).flatMap(([name, value]) =>
+      /^(?:parent|com\.docker\.network\.bridge\.name)$/.test(name)
+        ? [{ kind: 'device', description: `uses the host's interface ${value}` }]
+        : [],
+    ),
+};
+
+const FILE_RULES: Rules = {
+  ...allowKeys('content environment external labels name template_driver'),
+  file: (file, boundary) => checkPath(file, boundary, 'reads'),
+};
+
+const SECTIONS: Readonly<Record<string, Rules>> = {
+  services: SERVICE_RULES,
+  volumes: VOLUME_RULES,
+  networks: NETWORK_RULES,
+  configs: FILE_RULES,
+  secrets: FILE_RULES,
+};
+
+/** `model` is the output of `docker compose config --format json`, parsed. */
+export const listHostAccess = (model: unknown, boundary: Boundary): readonly HostAccess[] =>
+  Object.entries(SECTIONS).flatMap(([section, rules]) =>
+    Object.entries(asMap(asMap(model)[section])).flatMap(([name, definition]) =>
+      applyRules(rules, definition, boundary).map(({ kind, description, key }) => ({
+        kind,
+        user: `${section.slice(0, -1)} ${name}`,
+        description,
+        key: [section, name, key],
+      })),
+    ),
+  );

@@ -1,0 +1,42 @@
+// Judges the keys of a Compose definition. A key without a rule counts as access, because Compose keeps gaining keys.
+import type { Boundary, Grant } from './host-access.ts';
+
+export type Fields = Readonly<Record<string, unknown>>;
+export type Rule = (value: unknown, boundary: Boundary, definition: Fields) => readonly Grant[];
+export type Rules = Readonly<Record<string, Rule>>;
+
+export const asMap = (value: unknown): Fields => (typeof value === 'object' && value !== null ? (value as Fields) : {});
+export const asList = (value: unknown): readonly unknown[] => [value ?? []].flat();
+
+/** Builds the rules of keys that never reach the host, from their names with white space between them. */
+export const allowKeys = (names: string): Rules =>
+  Object.fromEntries(names.split(/\s+/).map((name): [string, Rule] => [name, () => []]));
+
+export const always =
+  (kind: Grant['kind'], description: string): Rule =>
+  () => [{ kind, description }];
+
+/** Reports the value, or each item of a list, that does not match `harmless`. */
+export const unless =
+  (harmless: RegExp, kind: Grant['kind'], describe: (item: string) => string): Rule =>
+  (value) =>
+    asList(value)
+      .map(String)
+      .flatMap((item) => (harmless.test(item) ? [] : [{ kind, description: describe(item) }]));
+
+const isUnset = (value: unknown): boolean =>
+  value === null || value === false || value === '' || (typeof value === 'object' && Object.keys(value).length === 0);
+
+export function applyRules(
+  rules: Rules,
+  definition: unknown,
+  boundary: Boundary,
+): readonly (Grant & { readonly key: string })[] {
+  const fields = asMap(definition);
+  return Object.entries(fields).flatMap(([key, value]) => {
+    if (key.startsWith('x-') || isUnset(value)) return [];
+    const rule = Object.hasOwn(rules, key) ? rules[key] : undefined;
+    const grants = (rule ?? always('unknown', `sets \`${key}\`, which may reach the host`))(value, boundary, fields);
+    return grants.map((grant) => ({ ...grant, key }));
+  });
+}
