@@ -23,11 +23,17 @@ const ERRORS: Readonly<Record<string, string>> = {
 
 const asJson = (schema: object) => ({ 'application/json': { schema } });
 
+function listRequired(fields: Parameters): object {
+  const required = Object.keys(fields).filter((name) => fields[name]?.isRequired);
+  return required.length > 0 ? { required } : {};
+}
+
 const toBodySchema = (fields: Parameters) => ({
   type: 'object',
   properties: Object.fromEntries(
     Object.entries(fields).map(([name, { description, schema }]) => [name, { description, ...schema }]),
   ),
+  ...listRequired(fields),
   additionalProperties: false,
 });
 
@@ -53,9 +59,10 @@ function describeOperation(route: Route, { results, messages }: ResultSchemas): 
   // The schema of `never` is `{ not: {} }`.
   const result = 'not' in (results[route.id] ?? {}) ? undefined : results[route.id];
   if (!result && !route.messages) throw new Error(`ApiResults has no type for the route ${route.id}`);
-  const stream = route.messages && {
+  const names = route.messages ?? (route.method === 'POST' ? (['note', 'result', 'error'] as const) : undefined);
+  const stream = names && {
     schema: { type: 'string', description: '`x-messages` has the schema of the JSON data of each server-sent event.' },
-    'x-messages': Object.fromEntries(route.messages.map((name) => [name, messages[name]])),
+    'x-messages': Object.fromEntries(names.map((name) => [name, messages[name]])),
   };
   const errors = Object.keys(ERRORS).filter((status) => status !== '403' || route.method === 'POST');
   return {

@@ -40,7 +40,7 @@ import { followEvents, listEvents } from './stacks/events.ts';
 import { listRuns } from './stacks/history.ts';
 import { resumeStack, suspendStack } from './stacks/holds.ts';
 import { acknowledgeData } from './stacks/left-behind.ts';
-import { changeRunState, scaleServices } from './stacks/lifecycle.ts';
+import { changeRunState, restartServices, scaleServices } from './stacks/lifecycle.ts';
 import { streamLogs } from './stacks/logs.ts';
 import { getOverview } from './stacks/overview.ts';
 import { renderStack } from './stacks/render.ts';
@@ -106,6 +106,7 @@ export class App {
       resume: expose(ctx, resumeStack),
       acknowledge: expose(ctx, acknowledgeData),
       changeRunState: expose(ctx, changeRunState),
+      restart: expose(ctx, restartServices),
       scale: expose(ctx, scaleServices),
       // These names become the input of another method.
       listIds: exposeUnredacted(ctx, listKnownStacks),

@@ -33,9 +33,25 @@ export async function getJson<T>(path: string, options: RequestOptions = {}): Pr
   return await (await send(path, options, { headers: { accept: 'application/json' } })).json();
 }
 
+/** The connection broke after the controller had accepted an action, so the action may well have succeeded. */
+export class OutcomeUnknown extends Error {}
+
+/** Asks for the answer as events, whose heartbeats keep a proxy from ending a long action. */
 export async function postJson<T>(path: string, body: object = {}): Promise<T> {
-  const headers = { accept: 'application/json', 'content-type': 'application/json' };
-  return await (await send(path, {}, { method: 'POST', headers, body: JSON.stringify(body) })).json();
+  const headers = { accept: 'application/json, text/event-stream', 'content-type': 'application/json' };
+  const response = await send(path, {}, { method: 'POST', headers, body: JSON.stringify(body) });
+  if (!response.headers.get('content-type')?.startsWith('text/event-stream')) return await response.json();
+  const messages = new Map<string | undefined, string>();
+  // What counts is whether the last message has arrived, however the stream ends.
+  await readEvents(response, { onMessage: ({ event, data }) => void messages.set(event, data) }).catch(() => {});
+  const [result, error] = [messages.get('result'), messages.get('error')];
+  if (result !== undefined) return JSON.parse(result);
+  throw error === undefined ? new OutcomeUnknown('the connection was lost') : parseStreamError(error);
+}
+
+export function parseStreamError(data: string): ApiError {
+  const { code, message, help } = JSON.parse(data).error;
+  return new ApiError(200, code, message, help);
 }
 
 interface StreamOptions extends RequestOptions {
@@ -45,8 +61,11 @@ interface StreamOptions extends RequestOptions {
 }
 
 /** Reads server-sent events until the server ends the stream. `EventSource` cannot send the token in a header. */
-export async function readStream(path: string, { onMessage, onActivity, ...options }: StreamOptions): Promise<void> {
-  const response = await send(path, options, { headers: { accept: 'text/event-stream' } });
+export async function readStream(path: string, options: StreamOptions): Promise<void> {
+  await readEvents(await send(path, options, { headers: { accept: 'text/event-stream' } }), options);
+}
+
+async function readEvents(response: Response, { onMessage, onActivity }: StreamOptions): Promise<void> {
   const parser = createParser({ onEvent: onMessage });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {

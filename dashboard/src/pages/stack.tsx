@@ -11,7 +11,8 @@ import { StatusBadge } from '../components/status-badge.tsx';
 import { stackHref } from '../frame/location.ts';
 import { describeStack } from '../status/stack-status.ts';
 import { StackBackups } from './backups/stack-backups.tsx';
-import { ActionButtons, ActionOutcome, useStackActions } from './stack/actions.tsx';
+import { ActionOutcome } from './stack/action-outcome.tsx';
+import { ActionButtons } from './stack/actions.tsx';
 import { DependenciesTab } from './stack/dependencies-tab.tsx';
 import { DiffTab } from './stack/diff-tab.tsx';
 import { EventsTab } from './stack/events-tab.tsx';
@@ -20,6 +21,7 @@ import { HooksTab } from './stack/hooks-tab.tsx';
 import { LogsTab } from './stack/logs-tab.tsx';
 import { ServicesTab } from './stack/services-tab.tsx';
 import { StackSummary } from './stack/summary.tsx';
+import { useStackActions } from './stack/use-actions.ts';
 import './stack/stack.css';
 
 const TABS = [
@@ -64,14 +66,14 @@ export default function StackPage({ id, tab = 'services', item }: Props) {
       badges={state && <StatusBadge tone={state.tone}>{state.label}</StatusBadge>}
       actions={query.data && <ActionButtons status={query.data} actions={actions} />}
     >
-      <ActionOutcome actions={actions} />
+      <ActionOutcome status={query.data} actions={actions} />
       <QueryView query={query}>
         {(status) => (
           <>
-            <StackSummary status={status} />
+            <StackSummary status={status} actions={actions} />
             <TabLinks stack={stack} current={tab} />
             {Content ? (
-              <Content stack={stack} status={status} item={item} />
+              <Content stack={stack} status={status} item={item} actions={actions} />
             ) : (
               <EmptyState title="There is no such tab" />
             )}

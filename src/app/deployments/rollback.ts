@@ -4,18 +4,12 @@ import type { Fault } from '../../core/fault.ts';
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
-import { previewRollback, type RollbackPreview } from '../../operations/deploy/preview-rollback.ts';
 import { recordManualRollback } from '../../operations/deploy/rollback.ts';
 import type { ConfirmedCall, Detailed, StackInput } from '../call.ts';
-import { requireStack } from '../stacks/lookup.ts';
 import { notifyController } from '../system/controller-link.ts';
 import { applyPlan } from './apply-plan.ts';
 import { createPlan } from './plan.ts';
-
-export interface RollbackInput extends StackInput {
-  /** The target commit. By default, the previously deployed revision. */
-  readonly to?: string | undefined;
-}
+import { prepareRollback, type RollbackInput, type RollbackPlan, revalidateRollback } from './rollback-plan.ts';
 
 export interface RollbackResult extends StackInput {
   readonly to: string;
@@ -33,28 +27,20 @@ export interface LocalRollback {
 export async function rollBackStack(
   ctx: OperationContext,
   input: RollbackInput,
-  { onPreview, confirm, ...call }: ConfirmedCall<RollbackPreview>,
+  { onPreview, confirm, ...call }: ConfirmedCall<RollbackPlan>,
 ): Promise<Detailed<RollbackResult, LocalRollback | null>> {
   const { stack } = input;
-  await requireStack(ctx, stack);
-  const preview = await previewRollback(ctx, stack, input.to);
-  onPreview(preview);
-  if (preview.evaluation.kind === 'refused') throw preview.evaluation.fault;
+  const { plan } = await prepareRollback(ctx, input);
+  onPreview(plan);
   await confirm();
-  const to = preview.snapshot.revision.commit;
-  await recordRollback(ctx, stack, to);
-  if (await notifyController(ctx, stack)) return { result: { stack, to, by: 'controller' }, details: null };
+  const { newest } = await revalidateRollback(ctx, input, plan.digest);
+  const { to } = await recordManualRollback(ctx, stack, newest, plan.to.id);
+  if (await notifyController(ctx, stack, false, call.trigger))
+    return { result: { stack, to, by: 'controller' }, details: null };
   const view = await createPlan(ctx, [stack], { followsLocalTags: false });
   const { outcome, failures } = await applyPlan(ctx, view, { ...call, trigger: 'rollback', prune: false });
   return {
     result: { stack, to, by: 'this process', runs: outcome?.runs ?? [] },
     details: { failures, hold: view.held.get(stack) ?? null },
   };
-}
-
-/** Throws HISTORY_REWRITTEN or NOT_VERIFIED if the newest commit or the target is rejected. */
-export async function recordRollback(ctx: OperationContext, stack: string, to: string | undefined): Promise<void> {
-  const { snapshot, rejection } = await createPlan(ctx, [stack]);
-  if (rejection) throw rejection;
-  await recordManualRollback(ctx, stack, snapshot, to);
 }

@@ -8,6 +8,7 @@ import type { ArchiveDescription } from '../backups/list.ts';
 import type { Detailed } from '../call.ts';
 import type { DiffResult } from '../deployments/diff.ts';
 import type { PlanResult } from '../deployments/plan-result.ts';
+import type { RollbackPlan } from '../deployments/rollback-plan.ts';
 import type { RequestView } from '../requests/list.ts';
 import type { HistoryInput } from '../stacks/history.ts';
 import type { Suspension } from '../stacks/holds.ts';
@@ -87,6 +88,10 @@ export async function connectServices(
         return { result, details: { activeRun: last?.outcome === 'running' ? last : null } };
       },
       resume: ({ stack }) => client.call({ method: 'POST', path: below(stack, 'resume') }, stop),
+      restart: ({ stack, service }, call) =>
+        client.call({ method: 'POST', path: below(stack, 'restart'), body: { service } }, call.signal, call.note),
+      acknowledge: ({ stack, ...body }) =>
+        client.call({ method: 'POST', path: below(stack, 'acknowledge'), body }, stop),
     },
     deployments: {
       async plan({ stacks, node, steps }) {
@@ -101,6 +106,14 @@ export async function connectServices(
           query,
         );
         return { result, details: decodeDiffDetails(details) };
+      },
+      async rollback({ stack, to }, { onPreview, confirm, stop }) {
+        const path = below(stack, 'rollback');
+        const plan = await get<RollbackPlan>(path, { to });
+        onPreview(plan);
+        await confirm();
+        const body = { to, digest: plan.digest };
+        return { result: await client.call({ method: 'POST', path, body }, stop), details: null };
       },
       async reconcile({ stacks = [], wait, timeoutMs }, call) {
         for (const stack of stacks.length > 0 ? stacks : [undefined])

@@ -16,9 +16,19 @@ export interface SuspendDetails {
 export interface SharedServices {
   readonly stacks: Pick<
     App['stacks'],
-    'list' | 'get' | 'wait' | 'history' | 'events' | 'followEvents' | 'logs' | 'resume' | 'resolveAddress'
+    | 'list'
+    | 'get'
+    | 'wait'
+    | 'history'
+    | 'events'
+    | 'followEvents'
+    | 'logs'
+    | 'resume'
+    | 'restart'
+    | 'acknowledge'
+    | 'resolveAddress'
   > & { suspend(input: Suspension): Promise<Detailed<Suspension, SuspendDetails>> };
-  readonly deployments: Pick<App['deployments'], 'reconcile'> & {
+  readonly deployments: Pick<App['deployments'], 'reconcile' | 'rollback'> & {
     /** Only a local plan can be saved. */
     plan(input: PlanInput): Promise<Detailed<PlanResult, SharedPlanDetails & { readonly saved?: SavedPlan }>>;
     diff(input: DiffInput): Promise<Detailed<DiffResult, SharedDiffDetails>>;

@@ -5,7 +5,7 @@ import type { OperationContext } from '../../operations/context.ts';
 import { getActiveMove } from '../../operations/guards/quiesce-records.ts';
 import { listVisibleHolds } from '../../operations/reconcile/current-hold.ts';
 import { publishEvent } from '../../state/event-bus.ts';
-import type { StackInput } from '../call.ts';
+import type { Call, StackInput } from '../call.ts';
 import { liftHolds, type ResumeResult } from '../stacks/holds.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { notifyController, triggerReconcile } from '../system/controller-link.ts';
@@ -16,7 +16,7 @@ export interface ActionRecord {
   /** Null for an action on the whole fleet. */
   readonly stack: string | null;
   readonly action: string;
-  /** The name of the token. */
+  /** The name of the token or of the person. */
   readonly actor: string;
   /** Why the action failed. Absent in the record that precedes it. */
   readonly failure?: string | undefined;
@@ -24,7 +24,7 @@ export interface ActionRecord {
 
 /** Throws if the record cannot be stored, so that no action runs unrecorded. */
 export function recordAction({ deps }: OperationContext, { stack, action, actor, failure }: ActionRecord): void {
-  const subject = `${action} requested through the API by token ${actor}`;
+  const subject = `${action} requested through the API by ${actor}`;
   publishEvent(deps, {
     stack: stack ?? FLEET,
     revision: '',
@@ -38,27 +38,30 @@ export function recordAction({ deps }: OperationContext, { stack, action, actor,
 export async function triggerController(
   ctx: OperationContext,
   { stacks }: { readonly stacks: readonly string[] },
+  { trigger }: Call,
 ): Promise<{ readonly by: 'controller'; readonly stacks: readonly string[] }> {
   for (const stack of stacks.length > 0 ? stacks : [''])
-    if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS)))
+    if (!(await triggerReconcile(ctx, stack, true, ACKNOWLEDGE_TIMEOUT_MS, trigger)))
       throw new Fault('CANCELLED', 'cannot reconcile: the controller is starting or shutting down');
   return { by: 'controller', stacks };
 }
 
-/**
- * Like `resumeStack`, but it lifts no hold of the kind `held`. Restores, recoveries and moves set those, and a token must
- * not be able to undo what a signed request decided.
- */
-export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
-  await requireStack(ctx, stack);
+/** Restores, recoveries and moves set holds of the kind `held`, and a token must not undo what a signed request decided. */
+export function assertNoDataHold(ctx: OperationContext, stack: string, verb: string, command: string): void {
   const hold = listVisibleHolds(ctx.deps, stack).find(({ kind }) => kind === 'held');
   const move = getActiveMove(ctx, stack);
   if (hold || move !== null)
     throw new Fault(
       'LOCK_HELD',
-      `cannot resume stack ${stack} through the API, because its hold protects data: ${hold?.reason ?? `request ${move} stopped it for a move`}`,
-      { data: { stack, cure: `run \`windlass resume ${stack}\` on the controller's host, without --server` } },
+      `cannot ${verb} stack ${stack} through the API, because its hold protects data: ${hold?.reason ?? `request ${move} stopped it for a move`}`,
+      { data: { stack, cure: `run \`${command}\` on the controller's host, without --server` } },
     );
+}
+
+/** Like `resumeStack`, but it lifts no hold that protects data. */
+export async function resumeKeepingData(ctx: OperationContext, { stack }: StackInput): Promise<ResumeResult> {
+  await requireStack(ctx, stack);
+  assertNoDataHold(ctx, stack, 'resume', `windlass resume ${stack}`);
   // The hold of a restored stack that git does not declare has no effect yet, but must be there once git declares it.
   const lifted = liftHolds(ctx, stack, ({ kind }) => kind !== 'held');
   await notifyController(ctx, stack);

@@ -10,6 +10,7 @@ import { expose } from '../expose.ts';
 import { requireStack } from '../stacks/lookup.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
 import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
+import { planServedRollback, requestRollback } from './rollback.ts';
 import { SummaryCache } from './summary-cache.ts';
 
 export type { EventDelivery };
@@ -29,6 +30,8 @@ export function createServingService(ctx: OperationContext) {
     /** Works only on the `App` that runs the controller. */
     notifyWebhook: (): void => getWebhookInbox(ctx).notify(),
     resume: expose(ctx, resumeKeepingData),
+    planRollback: expose(ctx, planServedRollback),
+    requestRollback: expose(ctx, requestRollback),
     getLatestEventSeq: (): number => getLatestEventSeq(deps.store),
     /** Synchronous, so that a caller can join a subscription without missing or repeating an event. */
     readEventsAfter: (afterSeq: number, limit: number) => redact(deps.store.events({ afterSeq, limit })),

@@ -3,6 +3,7 @@
 import type { Hold } from '../../core/state/applied.ts';
 import type { RunRecord } from '../../core/status/event.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isUnexpired } from '../../operations/guards/active-holds.ts';
 import { assertUnblocked } from '../../operations/guards/find-blocker.ts';
 import { abandonMove } from '../../operations/guards/quiesce-records.ts';
 import { endStall } from '../../operations/reconcile/reset-one-shot-attempts.ts';
@@ -51,12 +52,14 @@ export function liftHolds(
   stack: string,
   isLifted: (hold: Hold) => boolean = () => true,
 ): readonly Hold[] {
-  const { store, state } = ctx.deps;
+  const { store, state, clock } = ctx.deps;
   assertUnblocked(ctx.deps, 'resume', { stack });
   abandonMove(ctx, stack);
   const lifted = store.holds(stack).filter(isLifted);
   for (const hold of lifted) store.deleteHold(stack, hold.kind, hold.service);
-  if (state.stack.rollbacks.get(stack)) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed']);
+  const rollback = state.stack.rollbacks.get(stack);
+  if (lifted.some((hold) => hold.sinceMs === rollback?.heldSinceMs && isUnexpired(hold, clock.nowMs()))) return lifted;
+  if (rollback) endStall(ctx.deps, stack, ['RolledBack', 'HookFailed', 'OneShotFailed']);
   state.stack.rollbacks.delete(stack);
   state.stack.rejectedImages.delete(stack);
   return lifted;

@@ -11,9 +11,18 @@ export interface AcknowledgeResult extends StackInput {
   readonly acknowledged: readonly LeftBehind[];
 }
 
-export async function acknowledgeData(ctx: OperationContext, { stack }: StackInput): Promise<AcknowledgeResult> {
+export interface AcknowledgeInput extends StackInput {
+  /** The messages that the operator has seen, so that data left behind since then stays visible. By default, all. */
+  readonly shown?: readonly string[];
+}
+
+export async function acknowledgeData(
+  ctx: OperationContext,
+  { stack, shown = [] }: AcknowledgeInput,
+): Promise<AcknowledgeResult> {
   await requireStack(ctx, stack);
-  const acknowledged = acknowledgeLeftBehind(ctx.deps, stack);
+  const isShown = ({ message }: LeftBehind): boolean => shown.length === 0 || shown.includes(ctx.deps.redact(message));
+  const acknowledged = acknowledgeLeftBehind(ctx.deps, stack, isShown);
   for (const { message, revision } of acknowledged)
     publishEvent(ctx.deps, { stack, level: 'info', reason: 'DataAcknowledged', message, revision });
   await notifyController(ctx, stack);

@@ -18,6 +18,8 @@ import { requireStack } from './lookup.ts';
 
 export interface RunStateInput extends StackInput {
   readonly action: LifecycleAction;
+  /** Limits a restart to this service. */
+  readonly service?: string | undefined;
   /** Lets Swarm delete the anonymous volumes of the tasks that end. */
   readonly withoutData?: boolean;
 }
@@ -29,7 +31,7 @@ export interface RunStateResult extends StackInput {
   readonly unhooked?: string;
 }
 
-export interface ScaleInput extends Omit<RunStateInput, 'action'> {
+export interface ScaleInput extends Omit<RunStateInput, 'action' | 'service'> {
   /** The new replica count of each service. */
   readonly replicas: Readonly<Record<string, number>>;
 }
@@ -40,7 +42,7 @@ export interface ScaleResult extends StackInput {
 
 export async function changeRunState(
   ctx: OperationContext,
-  { stack, action, withoutData }: RunStateInput,
+  { stack, action, service, withoutData }: RunStateInput,
   { signal }: Call,
 ): Promise<RunStateResult> {
   await requireStack(ctx, stack);
@@ -48,13 +50,20 @@ export async function changeRunState(
     const command =
       action === 'stop'
         ? `windlass stack stop ${stack} --without-data`
-        : `windlass stack restart ${stack} --without-data`;
-    await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command);
+        : `windlass stack restart ${service === undefined ? stack : `${stack} ${service}`} --without-data`;
+    const services = service === undefined ? undefined : [service];
+    await assertTasksHoldNoData(ctx, ctx.deps.store.applied(stack), command, services);
   }
-  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, signal);
+  const { containers, unhooked } = await runLifecycleAction(ctx, stack, action, signal, service);
   await notifyController(ctx, stack);
   return { stack, act: action, containers, ...(unhooked === null ? {} : { unhooked }) };
 }
+
+export const restartServices = (
+  ctx: OperationContext,
+  input: Omit<RunStateInput, 'action'>,
+  call: Call,
+): Promise<RunStateResult> => changeRunState(ctx, { ...input, action: 'restart' }, call);
 
 /** Changes the replica counts of a suspended stack's services. */
 export async function scaleServices(

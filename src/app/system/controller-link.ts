@@ -22,11 +22,12 @@ export async function triggerReconcile(
   stack: string,
   fetch: boolean,
   timeoutMs: number,
+  by?: string,
 ): Promise<boolean> {
   if (!findController(ctx)) return false;
   const { state, clock } = ctx.deps;
   const triggers = state.openReconcileTriggers();
-  const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs() };
+  const trigger = { id: clock.id(), stack, fetch, atMs: clock.nowMs(), ...(by !== undefined && { by }) };
   triggers.add(trigger);
   const deadlineMs = clock.nowMs() + timeoutMs;
   while (!triggers.isAcknowledged(trigger)) {
@@ -40,9 +41,14 @@ export async function triggerReconcile(
 /**
  * Triggers a reconcile of the stack. Returns false if no controller responds; stored changes still take effect later.
  */
-export async function notifyController(ctx: OperationContext, stack: string, fetch = false): Promise<boolean> {
+export async function notifyController(
+  ctx: OperationContext,
+  stack: string,
+  fetch = false,
+  by?: string,
+): Promise<boolean> {
   try {
-    return await triggerReconcile(ctx, stack, fetch, 10_000);
+    return await triggerReconcile(ctx, stack, fetch, 10_000, by);
   } catch (error) {
     if (error instanceof Fault && error.code === 'ENGINE_TIMEOUT') return false;
     throw error;

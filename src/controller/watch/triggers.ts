@@ -31,7 +31,7 @@ export async function watchTriggers(
         // Commands such as `suspend` only report a changed state, and do not ask for a fetch.
         if (trigger.fetch) resetOneShotAttempts(deps, name);
         queue.resetBackoff(name);
-        queue.add(name, 'nudge');
+        queue.add(name, trigger.by ?? 'nudge');
       }
       stored.acknowledge(trigger, clock.nowMs());
     }

@@ -9,33 +9,31 @@ import { loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates } from '../images/stack-images.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
-import { findRollbackImages, findRollbackTarget } from './rollback.ts';
+import { assertAcceptedTarget, findRollbackImages, findRollbackTarget } from './rollback.ts';
 
 export interface RollbackPreview {
-  /** The newest commit, whose version of the stack the rollback rejects. */
-  readonly from: FleetSnapshot;
   /** True if the newest version was never deployed successfully, so the target is the applied revision. */
   readonly isUndeployed: boolean;
-  readonly snapshot: FleetSnapshot;
   readonly evaluation: StackEvaluation;
   /** The hooks that the rollback would run. */
   readonly hooks: readonly HookPreview[];
 }
 
-/** Throws NOT_FOUND if there is no revision to roll back to. */
+/** `from` is the newest commit. Throws NOT_FOUND if there is no revision to roll back to. */
 export async function previewRollback(
   parent: OperationContext,
   stack: string,
+  from: FleetSnapshot,
   to: string | undefined,
 ): Promise<RollbackPreview> {
   const ctx = parent.forStack(stack);
   const { store, source } = ctx.deps;
-  const from = await ctx.reader.read(await source.fetch());
   const target = to ?? (await findRollbackTarget(ctx, stack, from));
   if (target === undefined && !isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const { snapshot } = await loadStackAtRevision(ctx, (await source.commit(target)).id, stack);
+  await assertAcceptedTarget(ctx, from, snapshot.revision.commit);
   const earlier = await findRollbackImages(ctx, stack, from, snapshot.revision.commit);
   const index = await ctx.observer.observe([stack]);
   const [evaluation] = await ctx.evaluator.evaluate([stack], snapshot, index, undefined, undefined, {
@@ -46,9 +44,7 @@ export async function previewRollback(
     snapshot.revision.commit === store.applied(stack)?.revision &&
     !(evaluation.kind === 'evaluated' && hasImageUpdates(evaluation.images));
   return {
-    from,
     isUndeployed,
-    snapshot,
     evaluation,
     hooks: evaluation.kind === 'evaluated' ? previewRollbackHooks(evaluation, from) : [],
   };

@@ -9,6 +9,7 @@ import { isOutageCode } from '../../core/status/fault-reason.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { State } from '../../state/state.ts';
 import type { OperationContext } from '../context.ts';
+import { selectActiveHold } from '../guards/active-holds.ts';
 import { digestDeployHooks } from '../hooks/hooks-digest.ts';
 import { isCommitLost, loadStackAtRevision } from '../hooks/load-revision.ts';
 import { hasImageUpdates, rejectImages } from '../images/stack-images.ts';
@@ -144,6 +145,16 @@ async function hasUndeployedChange(
   }
 }
 
+/** When signatures are required, only the ancestors of the accepted commit are covered by one. */
+export async function assertAcceptedTarget(
+  { deps: { trust, source } }: OperationContext,
+  accepted: FleetSnapshot,
+  commit: string,
+): Promise<void> {
+  if (trust && trust.deploy !== 'none' && !(await source.descends(accepted.revision.commit, commit)))
+    throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
+}
+
 /**
  * Rejects the current desired state until it changes, and pins the stack to `to` or to the default target. Throws
  * NOT_FOUND if there is no revision to roll back to.
@@ -161,10 +172,7 @@ export async function recordManualRollback(
   if (target === undefined)
     throw new Fault('NOT_FOUND', `stack ${stack} was deployed only once; choose a commit with --to`);
   const commit = (await source.commit(target)).id;
-  // When signatures are required, only the ancestors of the accepted commit are covered by one.
-  const { trust } = ctx.deps;
-  if (trust && trust.deploy !== 'none' && !(await source.descends(snapshot.revision.commit, commit)))
-    throw new Fault('NOT_VERIFIED', `commit ${commit.slice(0, 12)} is not in the accepted history`);
+  await assertAcceptedTarget(ctx, snapshot, commit);
   await loadStackAtRevision(ctx, commit, stack);
   const resolved = await ctx.forStack(stack).resolver.resolve(spec, snapshot);
   const { desired } = resolved;
@@ -175,12 +183,14 @@ export async function recordManualRollback(
     const target = earlier?.images[service];
     return target?.reference === reference && target.build === build && target.id !== id;
   });
+  const hold = selectActiveHold(spec, ctx.deps.store.holds(stack), ctx.deps.clock.nowMs());
   state.stack.rollbacks.put(stack, {
     digest: desired.digest,
     hooks: digestDeployHooks({ stack: spec, snapshot, resolved }),
     revision: snapshot.revision.commit,
     instead: commit,
     reason: 'manual rollback',
+    ...(hold ? { heldSinceMs: hold.sinceMs } : {}),
     ...(earlier ? { images: earlier.images } : {}),
     ...(earlier?.digest === desired.digest && replaced.length > 0 ? { isImageOnly: true } : {}),
   });

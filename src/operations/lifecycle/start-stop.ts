@@ -1,4 +1,4 @@
-// Starts, stops or restarts a whole stack on the operator's command. No Windlass hooks run, and the lease keeps the
+// Starts, stops or restarts a stack on the operator's command. No Windlass hooks run, and the lease keeps the
 // controller out.
 
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
@@ -20,6 +20,7 @@ export async function runLifecycleAction(
   stack: string,
   action: LifecycleAction,
   signal: AbortSignal,
+  service?: string,
 ): Promise<RunStateChange> {
   const ctx = parent.forStack(stack);
   const { deps } = ctx;
@@ -32,6 +33,7 @@ export async function runLifecycleAction(
     return getStackControl(ctx, stack).changeRunState(ctx, {
       stack,
       action,
+      service,
       signal,
       beforeChange() {
         if (action === 'stop')

@@ -5,6 +5,8 @@ export type LifecycleAction = 'start' | 'stop' | 'restart';
 export interface RunStateRequest {
   readonly stack: string;
   readonly action: LifecycleAction;
+  /** Limits a restart to this service. Without one, the action concerns the whole stack. */
+  readonly service: string | undefined;
   readonly signal: AbortSignal;
   /** Called after all checks, before the first change. */
   beforeChange(): void;

@@ -202,8 +202,13 @@ export function confirmStorage(deps: Dependencies, evaluated: EvaluatedStack): v
 }
 
 /** Stops showing the stack's data that was left behind, and returns it. The data itself stays. */
-export function acknowledgeLeftBehind({ state }: Dependencies, stack: string): readonly LeftBehind[] {
+export function acknowledgeLeftBehind(
+  { state }: Dependencies,
+  stack: string,
+  isSelected: (data: LeftBehind) => boolean,
+): readonly LeftBehind[] {
   const record = state.stack.storage.get(stack);
-  if (record) state.stack.storage.put(stack, { ...record, leftBehind: [] });
-  return record?.leftBehind ?? [];
+  if (!record) return [];
+  state.stack.storage.put(stack, { ...record, leftBehind: record.leftBehind.filter((data) => !isSelected(data)) });
+  return record.leftBehind.filter(isSelected);
 }

@@ -51,6 +51,13 @@ class Api {
   async respond(route: Route, http: RequestContext): Promise<Response> {
     const request = await this.#readRequest(route, http);
     if (route.reportsProgress) return this.#respondWithProgress(route, request, http);
+    if (route.method === 'POST' && http.req.header('Accept')?.includes('text/event-stream'))
+      try {
+        return await this.#respondWithProgress(route, request, http);
+      } catch (error) {
+        // Only opening the stream throws, before the action starts. Readers that hold all streams must not block it.
+        if (!(error instanceof HttpError)) throw error;
+      }
     const handle = async () => {
       const result = await route.handle(request).catch(async (error: unknown) => {
         // A mistyped node is an unknown stack. Only a known stack can be on a node that is missing from the settings.
@@ -126,13 +133,18 @@ class Api {
     return this.#app.stacks.resolveAddress({ address, ...options });
   }
 
-  async #runAction<Result>(route: Route, { caller, stacks }: Request, handle: () => Promise<Result>): Promise<Result> {
+  async #runAction<Result>(
+    route: Route,
+    { caller, stacks, body }: Request,
+    handle: () => Promise<Result>,
+  ): Promise<Result> {
     const { serving } = this.#app;
     if (this.#context.stop.aborted) throw refuseBusy('the controller is shutting down');
     if (this.#runningActions >= MAX_RUNNING_ACTIONS) throw refuseBusy('too many actions are running');
+    const action = typeof route.action === 'function' ? route.action(body) : (route.action ?? route.id);
     const record = async (failure?: string): Promise<void> => {
       for (const stack of stacks.length > 0 ? stacks : [null])
-        await serving.recordAction({ stack, action: route.action ?? route.id, actor: caller.name, failure });
+        await serving.recordAction({ stack, action, actor: caller.name, failure });
     };
     this.#runningActions++;
     try {

@@ -69,6 +69,10 @@ export interface ApiResults {
   reconcileStack: ReconcileNowResult;
   suspendStack: Suspension;
   resumeStack: ResumeResult;
+  planRollback: ResultOf<App['serving']['planRollback']>;
+  rollBackStack: ResultOf<App['serving']['requestRollback']>;
+  restartStack: ResultOf<App['stacks']['restart']>;
+  acknowledgeData: ResultOf<App['stacks']['acknowledge']>;
   backUpStack: ResultOf<App['backups']['create']>;
   cliResolveAddress: readonly string[];
   cliPlan: { readonly result: PlanResult; readonly details: PlanDetailsJson };

@@ -60,8 +60,11 @@ interface RouteDefinition<Id extends keyof ApiResults, Query extends Parameters,
    */
   readonly cost?: Cost;
   /** Names a POST in the event that records it. */
-  readonly action?: string;
-  /** Answers with the events `note` and `result`, whose heartbeats keep a proxy from ending a long request. */
+  readonly action?: string | ((body: ValuesOf<Body>) => string);
+  /**
+   * Always answers with the events `note` and `result`, whose heartbeats keep a proxy from ending a long request. Every
+   * POST does so if the client accepts events.
+   */
   readonly reportsProgress?: boolean;
   /** The server-sent events, if the handler can return a stream. */
   readonly messages?: readonly MessageName[];

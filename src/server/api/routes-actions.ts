@@ -1,7 +1,9 @@
-// The routes that change something. None of them removes or replaces data.
+// The routes that change something, and the plan that one of them needs. None of them removes or replaces data.
 import { MAX_SUSPEND_REASON_LENGTH, parseSuspendUntil } from '../../core/state/suspension.ts';
-import { text } from './parameters.ts';
+import { required, text, textList } from './parameters.ts';
 import { defineRoute, type Route } from './route.ts';
+
+const to = text('A commit that was deployed on this stack before. By default, the previous revision.', 64);
 
 export const ACTION_ROUTES: readonly Route[] = [
   defineRoute({
@@ -10,7 +12,7 @@ export const ACTION_ROUTES: readonly Route[] = [
     path: '/reconcile',
     summary: 'Fetch the source and reconcile every stack, like `windlass reconcile --all`',
     action: 'reconcile',
-    handle: ({ app }) => app.serving.triggerController({ stacks: [] }),
+    handle: ({ app, call }) => app.serving.triggerController({ stacks: [] }, call),
   }),
   defineRoute({
     id: 'reconcileStack',
@@ -19,7 +21,7 @@ export const ACTION_ROUTES: readonly Route[] = [
     summary: 'Fetch the source and reconcile one stack, like `windlass reconcile STACK`',
     address: { alsoIn: 'git', selectsCopies: true },
     action: 'reconcile',
-    handle: ({ app, stacks }) => app.serving.triggerController({ stacks }),
+    handle: ({ app, stacks, call }) => app.serving.triggerController({ stacks }, call),
   }),
   defineRoute({
     id: 'suspendStack',
@@ -43,6 +45,42 @@ export const ACTION_ROUTES: readonly Route[] = [
     summary: 'Let a stack follow git again, like `windlass resume`, unless a restore or move holds it',
     action: 'resume',
     handle: ({ app, stack }) => app.serving.resume({ stack }),
+  }),
+  defineRoute({
+    id: 'planRollback',
+    method: 'GET',
+    path: '/stacks/{id}/rollback',
+    summary: 'Show what a rollback would change',
+    query: { to },
+    cost: 'plan',
+    handle: ({ app, stack, query }) => app.serving.planRollback({ stack, ...query }),
+  }),
+  defineRoute({
+    id: 'rollBackStack',
+    method: 'POST',
+    path: '/stacks/{id}/rollback',
+    summary: 'Have the controller roll a stack back, like `windlass rollback`, unless the plan has changed',
+    body: { digest: required(text('The digest of the plan.')), to },
+    action: 'rollback',
+    handle: ({ app, stack, body, call }) => app.serving.requestRollback({ stack, ...body }, call),
+  }),
+  defineRoute({
+    id: 'restartStack',
+    method: 'POST',
+    path: '/stacks/{id}/restart',
+    summary: 'Restart a service or a whole stack, like `windlass stack restart`',
+    body: { service: text('The service. By default, all running ones.') },
+    action: ({ service }) => (service === undefined ? 'restart' : `restart of service ${service}`),
+    handle: ({ app, stack, body, call }) => app.stacks.restart({ stack, ...body }, call),
+  }),
+  defineRoute({
+    id: 'acknowledgeData',
+    method: 'POST',
+    path: '/stacks/{id}/acknowledge',
+    summary: 'Stop showing the data that a stack has left behind, like `windlass stack acknowledge`',
+    body: { shown: textList('Only the entries with these messages. By default, all.', 1_000) },
+    action: 'acknowledge',
+    handle: ({ app, stack, body }) => app.stacks.acknowledge({ stack, ...body }),
   }),
   defineRoute({
     id: 'backUpStack',

@@ -6,4 +6,6 @@ export interface ReconcileTrigger {
   readonly stack: string;
   readonly fetch: boolean;
   readonly atMs: number;
+  /** Who asked, as the history shows it, for example `api:alice`. */
+  readonly by?: string;
 }

@@ -14,4 +14,6 @@ export interface RollbackRecord {
   readonly images?: ImagePins;
   /** Only images are rolled back, so the stack follows git again as soon as they are deployed. */
   readonly isImageOnly?: true;
+  /** The start of the hold that postponed the rollback. The `resume` that lifts that hold keeps the rollback. */
+  readonly heldSinceMs?: number;
 }

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
-import { recordRollback } from '../../../src/app/deployments/rollback.ts';
 import { removeUnusedBuiltImages } from '../../../src/operations/images/built-images.ts';
+import { recordRollback } from '../../app/record-rollback.ts';
 import { never, RestoreWorld } from '../../sim/restore-world.ts';
 
 let world: RestoreWorld;

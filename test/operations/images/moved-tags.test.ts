@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { applyPlan } from '../../../src/app/deployments/apply-plan.ts';
 import { createPlan } from '../../../src/app/deployments/plan.ts';
-import { recordRollback } from '../../../src/app/deployments/rollback.ts';
 import { liftHolds } from '../../../src/app/stacks/holds.ts';
 import { Controller } from '../../../src/controller/controller.ts';
+import { recordRollback } from '../../app/record-rollback.ts';
 import { behaviours } from '../../sim/docker/behaviour.ts';
 import { computeSimImageId } from '../../sim/docker/world.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, vi } from 'vitest';
 import { previewPrune } from '../../../src/app/deployments/prune.ts';
-import { recordRollback } from '../../../src/app/deployments/rollback.ts';
 import { listRequests } from '../../../src/app/requests/list.ts';
 import { acceptTip } from '../../../src/app/trust/accept.ts';
 import { Controller } from '../../../src/controller/controller.ts';
@@ -21,6 +20,7 @@ import { checkTrustDocuments } from '../../../src/operations/trust/check-documen
 import { loadTrustSnapshot } from '../../../src/operations/trust/trust-snapshot.ts';
 import { listUnmergedRequests } from '../../../src/operations/trust/unmerged-requests.ts';
 import { identifyCommitSigner, verifyDeploy } from '../../../src/operations/trust/verify-deploy.ts';
+import { recordRollback } from '../../app/record-rollback.ts';
 import { type CliResult, windlass } from '../../cli/fake-terminal.ts';
 import { type Fleet, HOUR, open, runCommand } from './signed-fleet.ts';
 

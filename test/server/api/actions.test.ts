@@ -11,7 +11,7 @@ import {
 } from '../../../src/operations/reconcile/request-holds.ts';
 import { ROUTES } from '../../../src/server/api/routes.ts';
 import type { SimEnvironment } from '../../sim/sim-environment.ts';
-import { expectDocumentedResult } from './api-client.ts';
+import { expectDocumentedMessage, expectDocumentedResult, readStream } from './api-client.ts';
 import { compose, serveFleet } from './served-fleet.ts';
 
 const expectResult = (id: string, { status, body }: { status: number; body: unknown }): void => {
@@ -89,6 +89,7 @@ it.each([
   const { sim, post } = await serveFleet();
   sim.deps.store.putHold('shop', hold);
   expect(await post('/stacks/shop/resume')).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
+  expect((await post('/stacks/shop/rollback', { digest: '0' })).body.error.code).toBe('LOCK_HELD');
   expect(sim.deps.store.holds('shop')).toEqual([hold]);
 });
 
@@ -97,6 +98,36 @@ it('backs up, but not while this process works on the stack', async () => {
   const locked = await withLeases(sim.deps, ['shop'], { signal: undefined }, () => post('/stacks/shop/backups'));
   expect(locked).toMatchObject({ status: 409, body: { error: { code: 'LOCK_HELD' } } });
   expectResult('backUpStack', await post('/stacks/shop/backups'));
+});
+
+it('answers a client that accepts events with heartbeats and then the outcome, or in JSON if no stream is free', async () => {
+  const { sim, archives, server } = await serveFleet(undefined, { limits: { heartbeatMs: 5, streams: 1 } });
+  const send = (action: string) =>
+    server.fetch(`/api/v1/stacks/shop/${action}`, { method: 'POST', headers: { accept: 'text/event-stream' } });
+  const { started, release } = pauseBackup(archives);
+  const [response] = await sim.run(Promise.all([send('backups'), started]));
+  const raw = response.clone().body!.pipeThrough(new TextDecoderStream()).getReader();
+  while (!(await raw.read()).value?.includes(': heartbeat'));
+  expect(await (await sim.run(send('suspend'))).json()).toMatchObject({ stack: 'shop' });
+  release();
+  const result = await sim.run(readStream(response).next(({ event }) => event !== 'note'));
+  expect(result).toMatchObject({ event: 'result', data: { archive: expect.any(String) } });
+  expectDocumentedMessage(ROUTES.find(({ id }) => id === 'backUpStack')!, result);
+});
+
+it('acknowledges only the data that was shown', async () => {
+  const { sim, post, listActions } = await serveFleet();
+  const location = { kind: 'volume', node: 'local', name: 'shop_old' };
+  const common = { kind: 'left', service: 'web', target: '/data', location, replacement: null, except: [] };
+  const leave = (message: string) => ({ ...common, message, isUnplanned: false, revision: '', sinceMs: 0 }) as never;
+  const { storage } = sim.deps.state.stack;
+  storage.put('shop', { atMs: 0, uses: [], leftBehind: [leave('shown'), leave('new'), leave('newer')] });
+  const reply = await post('/stacks/shop/acknowledge', { shown: ['shown'] });
+  expect(reply.body.acknowledged).toMatchObject([{ message: 'shown' }]);
+  expect(storage.get('shop')?.leftBehind).toHaveLength(2);
+  await post('/stacks/shop/acknowledge');
+  expect(storage.get('shop')?.leftBehind).toEqual([]);
+  expect(listActions()[0]?.message).toMatch(/^acknowledge .* operator$/);
 });
 
 it('finishes a backup whose client has left, and keeps the controller from deploying meanwhile', async () => {

@@ -124,8 +124,8 @@ it('guards, documents and redacts every route', async () => {
         router = mounted;
       },
     });
-    const send = async (method: string, path: string, token: string | null) => {
-      const response = await server.fetch(path, { method, token });
+    const send = async (method: string, path: string, token: string | null, body?: string) => {
+      const response = await server.fetch(path, { method, token, ...(body && { body }) });
       scan(path, JSON.stringify([...response.headers]));
       return { status: response.status, text: scan(`${method} ${path}`, await response.text()) };
     };
@@ -140,7 +140,9 @@ it('guards, documents and redacts every route', async () => {
   expect(inApi.map(({ method, path }) => `${method} ${fill(path)}`).sort()).toEqual(documented.sort());
   // A new action must be added here on purpose: none may restore, purge, approve or reveal.
   const actions = inApi.filter(({ method }) => method !== 'GET').map(({ path }) => path.split('/').at(-1));
-  expect(new Set(actions)).toEqual(new Set(['reconcile', 'suspend', 'resume', 'backups']));
+  expect(new Set(actions)).toEqual(
+    new Set(['reconcile', 'suspend', 'resume', 'backups', 'rollback', 'restart', 'acknowledge']),
+  );
   const lastEvents = sim.deps.store.events({ limit: 1 });
   for (const { method, path } of mounted) {
     if (OPEN_PATHS.includes(path)) {
@@ -161,7 +163,8 @@ it('guards, documents and redacts every route', async () => {
     expect([status, JSON.parse(text).error.code], route.id).toEqual([400, 'USAGE']);
     if (!route.path.includes('/stacks/{id}')) continue;
     const unknown = toUrl(route).replace('/shop', '/absent');
-    const reply = await send(route.method, unknown, OPERATOR_TOKEN);
+    const body = route.body?.['digest'] && '{ "digest": "0" }';
+    const reply = await send(route.method, unknown, OPERATOR_TOKEN, body);
     expect(reply.text, route.id).toContain('"code":"NOT_FOUND"');
     expect(reply.status, route.id).toBe(route.reportsProgress ? 200 : 404);
   }

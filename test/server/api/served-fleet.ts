@@ -3,19 +3,19 @@ import { onTestFinished } from 'vitest';
 import { API_PREFIX } from '../../../src/server/api/route.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
 import { SimEnvironment } from '../../sim/sim-environment.ts';
-import { startTestServer } from '../test-server.ts';
+import { startTestServer, type TestServerOptions } from '../test-server.ts';
 
 export const compose = (more = ''): string =>
   `services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"], ${more} } }\nvolumes: { data: {} }\n`;
 
-export async function serveFleet(prepare: (sim: SimEnvironment) => void = () => {}) {
+export async function serveFleet(prepare: (sim: SimEnvironment) => void = () => {}, options: TestServerOptions = {}) {
   const sim = new SimEnvironment();
   const archives = new SimArchives(sim);
   archives.volumes.set('shop_data', { file: 'content' });
   sim.source.push({ 'stacks/shop/compose.yaml': compose(), 'stacks/wiki/compose.yaml': compose() });
   prepare(sim);
   await sim.apply();
-  const server = await startTestServer(sim);
+  const server = await startTestServer(sim, options);
   onTestFinished(async () => {
     await server.close();
     sim.dispose();

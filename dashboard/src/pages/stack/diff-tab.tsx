@@ -1,12 +1,9 @@
 // What a deploy of the newest commit would change, field by field, and the hooks that it would run.
 
 import { Button, Group, Stack, Text } from '@mantine/core';
-import { CircleCheck } from 'lucide-react';
 import type { DiffResult } from '../../../../src/app/deployments/diff.ts';
 import type { PlanResult } from '../../../../src/app/deployments/plan-result.ts';
-import { CAUSES, type Change, type StackDiff } from '../../../../src/core/diff/change.ts';
 import type { FileDiff, MountedFilesDiff } from '../../../../src/core/diff/file-diff.ts';
-import { getChangeMark, SITUATIONS } from '../../../../src/core/plan/format.ts';
 import { plural } from '../../../../src/core/plural.ts';
 import type { Diagnostic } from '../../../../src/core/spec/diagnostic.ts';
 import { ApiError, stackPath } from '../../api/client.ts';
@@ -14,7 +11,8 @@ import { useApi } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
-import { EmptyState, QueryView } from '../../components/states.tsx';
+import { QueryView } from '../../components/states.tsx';
+import { ChangeList, Changes, DueHooks } from './changes.tsx';
 import { escapeLine } from './log-text.ts';
 import { CommitId } from './parts.tsx';
 import type { TabProps } from './queries.ts';
@@ -22,7 +20,6 @@ import type { TabProps } from './queries.ts';
 /** A commit that changes a suspended stack causes no event. A plan is too expensive to ask for more often. */
 const POLL_MS = 30_000;
 
-const MARK_TONES: Readonly<Record<string, string>> = { '+': 'good', '-': 'bad', '!': 'bad', '~': 'warn' };
 const LINE_TONES: Readonly<Record<string, string>> = { '+': 'good', '-': 'bad', '@': 'busy' };
 
 export function DiffTab({ stack }: TabProps) {
@@ -97,18 +94,7 @@ function StackPlan({ stack, plan }: { readonly stack: string; readonly plan: Pla
     <>
       <Changes {...planned} situation={planned.state} />
       {planned.state === 'update' && <MountedFiles key={plan.revision} stack={stack} />}
-      {planned.hooks.length > 0 && (
-        <Panel title="Hooks that would run">
-          <dl className="field-list">
-            {planned.hooks.map(({ phase, actions }) => (
-              <div key={phase}>
-                <dt className="mono">{phase}</dt>
-                <dd>{actions.join('\n')}</dd>
-              </div>
-            ))}
-          </dl>
-        </Panel>
-      )}
+      <DueHooks hooks={planned.hooks} />
     </>
   );
 }
@@ -138,80 +124,6 @@ function Diagnostics({ diagnostics }: { readonly diagnostics: readonly Diagnosti
       </Banner>
     );
   });
-}
-
-function Changes({
-  situation,
-  changes,
-  untouched,
-  warnings,
-}: Pick<StackDiff, 'situation' | 'changes' | 'untouched' | 'warnings'>) {
-  return (
-    <>
-      {warnings.map((warning) => (
-        <Banner key={warning} tone="warn" title="Warning">
-          <Message text={warning} />
-        </Banner>
-      ))}
-      {changes.length === 0 ? (
-        <EmptyState icon={CircleCheck} title="No pending changes">
-          No container needs to change.
-        </EmptyState>
-      ) : (
-        <Panel title={`${plural(changes.length, 'change')}: ${SITUATIONS[situation]}`}>
-          <ChangeList changes={changes} />
-          {untouched.length > 0 && (
-            <Text size="sm" c="dimmed" mt="xs">
-              Untouched: {untouched.join(', ')}
-            </Text>
-          )}
-        </Panel>
-      )}
-    </>
-  );
-}
-
-function ChangeList({ changes }: { readonly changes: readonly Change[] }) {
-  return (
-    <ul className="row-list" aria-label="Changes">
-      {changes.map((change) => {
-        const { repair, cause, service, name, detail, fields, argument } = change;
-        const mark = getChangeMark(change);
-        return (
-          <li key={[repair, cause, service, name, argument].join(' ')}>
-            <span className="status-badge" data-tone={MARK_TONES[mark]}>
-              {mark} {repair}
-            </span>
-            <b>{service || name}</b>
-            {service && <span className="mono dimmed">{name}</span>}
-            <span>
-              <Message text={CAUSES[cause]} />
-              {detail && ` (${detail})`}
-            </span>
-            {fields.length > 0 && (
-              <dl className="whole-row diff">
-                {fields.map(({ path, before, after }) => (
-                  <div key={path}>
-                    <dt>{path}</dt>
-                    {before !== null && (
-                      <dd data-tone="bad">
-                        <del>- {before}</del>
-                      </dd>
-                    )}
-                    {after !== null && (
-                      <dd data-tone="good">
-                        <ins>+ {after}</ins>
-                      </dd>
-                    )}
-                  </div>
-                ))}
-              </dl>
-            )}
-          </li>
-        );
-      })}
-    </ul>
-  );
 }
 
 function MountedFiles({ stack }: { readonly stack: string }) {

@@ -1,11 +1,11 @@
 // A stack's deploys and other runs, with their outcomes, changes and hooks.
 import { Button } from '@mantine/core';
-import { History } from 'lucide-react';
+import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
 import type { RunRecord } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
-import { useApi } from '../../api/queries.ts';
+import { useApi, useIsOperator } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
@@ -18,13 +18,16 @@ const FIRST_PAGE = 25;
 /** The controller keeps no more runs of a stack. */
 const ALL = 200;
 
-export function HistoryTab({ stack }: TabProps) {
+export function HistoryTab({ stack, status, actions }: TabProps) {
+  const isOperator = useIsOperator();
   const [limit, setLimit] = useState(FIRST_PAGE);
   const query = useApi<readonly RunRecord[]>(stackPath(stack, 'history'), {
     params: { limit },
     live: stack,
     pollMs: POLL_MS,
   });
+  const canReturnTo = ({ operation, outcome, revision }: RunRecord): boolean =>
+    isOperator && operation === 'deploy' && outcome === 'succeeded' && revision !== status.applied?.revision;
   return (
     <QueryView query={query}>
       {(runs) =>
@@ -36,7 +39,13 @@ export function HistoryTab({ stack }: TabProps) {
           <Panel title="History">
             <ol className="row-list history" aria-label="Runs">
               {runs.map((run) => (
-                <Run key={run.id} run={run} />
+                <Run
+                  key={run.id}
+                  run={run}
+                  onRollBack={
+                    canReturnTo(run) ? () => actions.propose({ action: 'rollback', to: run.revision }) : undefined
+                  }
+                />
               ))}
             </ol>
             {limit === FIRST_PAGE && runs.length === limit && (
@@ -51,7 +60,7 @@ export function HistoryTab({ stack }: TabProps) {
   );
 }
 
-function Run({ run }: { readonly run: RunRecord }) {
+function Run({ run, onRollBack }: { readonly run: RunRecord; readonly onRollBack: (() => void) | undefined }) {
   const { stack, operation, trigger, revision, startedAtMs, endedAtMs, outcome, message, changes, hooks = [] } = run;
   return (
     <li>
@@ -92,6 +101,13 @@ function Run({ run }: { readonly run: RunRecord }) {
                 </a>
               );
             })}
+          </div>
+        )}
+        {onRollBack && (
+          <div>
+            <Button size="compact-xs" variant="default" leftSection={<Undo2 size={13} />} onClick={onRollBack}>
+              Return to {revision.slice(0, 7)}
+            </Button>
           </div>
         )}
       </div>

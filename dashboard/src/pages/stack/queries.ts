@@ -5,11 +5,13 @@ import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
 import type { StackServices } from '../../../../src/app/stacks/services.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi } from '../../api/queries.ts';
+import type { Actions } from './use-actions.ts';
 
 export interface TabProps {
   readonly stack: string;
   readonly status: StackStatus;
   readonly item: string | undefined;
+  readonly actions: Actions;
 }
 
 /** Containers, runs and hooks change without an event. */

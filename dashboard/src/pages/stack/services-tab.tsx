@@ -1,9 +1,10 @@
 // A stack's services with their containers or Swarm tasks, and its conditions.
 
-import { Anchor, Stack } from '@mantine/core';
-import { Boxes } from 'lucide-react';
+import { Anchor, Button, Group, Stack } from '@mantine/core';
+import { Boxes, RotateCw } from 'lucide-react';
 import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
 import type { PublishedPort } from '../../../../src/core/state/desired.ts';
+import { useIsOperator } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
@@ -48,13 +49,16 @@ function ServiceCard({
   stack,
   service,
   isObserved,
+  onRestart,
 }: {
   readonly stack: string;
   readonly service: ServiceStatus;
   readonly isObserved: boolean;
+  readonly onRestart: () => void;
 }) {
   const { name, image, instances, isOneShot } = service;
   const { tone, label } = isObserved ? describeService(service) : ({ tone: 'neutral', label: 'Unknown' } as const);
+  const canRestart = useIsOperator() && !isOneShot && instances.length > 0;
   const livePorts = instances.flatMap(({ ports }) => ports).filter(({ published }) => published > 0);
   const ports = formatPorts(livePorts.length > 0 ? livePorts : service.ports);
   return (
@@ -102,14 +106,27 @@ function ServiceCard({
           })}
         </ul>
       )}
-      <Anchor size="sm" href={`${stackHref(stack, 'logs')}?service=${encodeURIComponent(name)}`}>
-        Logs of {name}
-      </Anchor>
+      <Group justify="space-between">
+        <Anchor size="sm" href={`${stackHref(stack, 'logs')}?service=${encodeURIComponent(name)}`}>
+          Logs of {name}
+        </Anchor>
+        {canRestart && (
+          <Button
+            size="compact-sm"
+            variant="default"
+            leftSection={<RotateCw size={14} />}
+            aria-label={`Restart ${name}`}
+            onClick={onRestart}
+          >
+            Restart
+          </Button>
+        )}
+      </Group>
     </Panel>
   );
 }
 
-export function ServicesTab({ stack, status: { conditions } }: TabProps) {
+export function ServicesTab({ stack, status: { conditions }, actions }: TabProps) {
   return (
     <Stack gap="md">
       <QueryView query={useServices(stack)}>
@@ -130,7 +147,13 @@ export function ServicesTab({ stack, status: { conditions } }: TabProps) {
             ) : (
               <div className="service-cards">
                 {services.map((service) => (
-                  <ServiceCard key={service.name} stack={stack} service={service} isObserved={error === null} />
+                  <ServiceCard
+                    key={service.name}
+                    stack={stack}
+                    service={service}
+                    isObserved={error === null}
+                    onRestart={() => actions.propose({ action: 'restart', service: service.name })}
+                  />
                 ))}
               </div>
             )}

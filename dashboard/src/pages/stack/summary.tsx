@@ -5,6 +5,7 @@ import type { ReactNode } from 'react';
 import type { StackStatus } from '../../../../src/app/stacks/details.ts';
 import type { Reason } from '../../../../src/core/status/condition.ts';
 import type { StackProblem } from '../../../../src/core/status/next-step.ts';
+import { useIsOperator } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { RelativeTime } from '../../components/relative-time.tsx';
@@ -14,6 +15,7 @@ import { stackHref } from '../../frame/location.ts';
 import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
 import { CommitId, describeOutcome } from './parts.tsx';
 import { useHookRuns, useOverview } from './queries.ts';
+import type { Actions } from './use-actions.ts';
 
 const TONES = { info: 'paused', warning: 'warn', error: 'bad' } as const;
 
@@ -79,7 +81,23 @@ function Fact({
   );
 }
 
-export function StackSummary({ status }: { readonly status: StackStatus }) {
+function LeftBehindBanner({ messages, actions }: { readonly messages: readonly string[]; readonly actions: Actions }) {
+  const acknowledge = useIsOperator() && (
+    <Button size="xs" variant="default" onClick={() => actions.propose({ action: 'acknowledge', shown: messages })}>
+      Acknowledge
+    </Button>
+  );
+  return (
+    <Banner tone="warn" title="Data was left behind" action={acknowledge}>
+      {messages.map((message) => (
+        <div key={message}>{message}</div>
+      ))}
+      It is shown until an operator has dealt with it and acknowledges it.
+    </Banner>
+  );
+}
+
+export function StackSummary({ status, actions }: { readonly status: StackStatus; readonly actions: Actions }) {
   const { name: stack, node, applied, lastRun, holds, backup, conditions } = status;
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
@@ -105,12 +123,7 @@ export function StackSummary({ status }: { readonly status: StackStatus }) {
           </Banner>
         ))}
       {status.leftBehind && (
-        <Banner tone="warn" title="Data was left behind">
-          {status.leftBehind.map(({ message }) => (
-            <div key={message}>{message}</div>
-          ))}
-          Once you have dealt with it, run <code>windlass stack acknowledge {stack}</code>.
-        </Banner>
+        <LeftBehindBanner messages={status.leftBehind.map(({ message }) => message)} actions={actions} />
       )}
       {(backup?.failing || backup?.overdueSinceMs) && (
         <Banner

@@ -1,7 +1,7 @@
 // Follows the logs of a stack's containers into a bounded buffer.
 import { useEffect, useState } from 'react';
 import type { ContainerLogLine } from '../../../../src/app/stacks/logs.ts';
-import { ApiError, readStream, stackPath } from '../../api/client.ts';
+import { ApiError, parseStreamError, readStream, stackPath } from '../../api/client.ts';
 import { appendLines, cleanLogLine, MAX_LOG_LINES } from './log-text.ts';
 import type { LogLine } from './log-view.tsx';
 
@@ -63,10 +63,7 @@ export function useLogs(stack: string, { service, isFollowing, containers }: Opt
           if (pending.length > 2 * MAX_LOG_LINES) pending = pending.slice(-MAX_LOG_LINES);
         } else if (event === 'note') notes = [...new Set([...notes, JSON.parse(data).message])].slice(-5);
         else if (event === 'end') hasEnded = true;
-        else if (event === 'error') {
-          const { code, message, help } = JSON.parse(data).error;
-          error = new ApiError(200, code, message, help);
-        }
+        else if (event === 'error') error = parseStreamError(data);
       },
     })
       .catch((cause: unknown) => {

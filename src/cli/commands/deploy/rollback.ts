@@ -1,6 +1,8 @@
 // `windlass rollback`: deploys an earlier revision of a stack until the stack next changes in git.
 
+import type { RollbackPlan } from '../../../app/deployments/rollback-plan.ts';
 import { oneLine } from '../../../core/escape-text.ts';
+import type { Fault } from '../../../core/fault.ts';
 import { formatStackDiff } from '../../../core/plan/format.ts';
 import { UsageError } from '../../../core/usage-error.ts';
 import { type Command, textFlag } from '../../command.ts';
@@ -19,18 +21,19 @@ export const command: Command = {
   example: 'windlass rollback shop --yes',
   arity: [1, 1],
   drains: true,
+  remote: true,
   flags: {
     to: { type: 'string', value: 'COMMIT', help: 'roll back to this commit (40 hex digits)' },
     yes: { type: 'boolean', short: 'y', help: 'skip the confirmation prompt' },
     verbose: VERBOSE_FLAG,
   },
-  async run({ io, json, flags, args, openApp, stop, call }) {
+  async run({ io, json, flags, args, openServices, stop, call }) {
     const stack = args[0] ?? '';
     const target = textFlag(flags, 'to');
     if (target !== undefined && !/^[0-9a-f]{40}$/.test(target))
       throw new UsageError(`--to takes a full commit id of 40 hex digits, not ${target}`);
-    const app = await openApp('state');
-    let replacesImages = false;
+    const app = await openServices('state');
+    let plan: RollbackPlan | undefined;
     const { result, details } = await app.deployments.rollback(
       { stack, to: target },
       {
@@ -38,41 +41,30 @@ export const command: Command = {
         progress: await createProgressObserver(io, flags),
         confirm: () =>
           requireConfirmation({ io, flags, stop }, `Roll back ${stack}?`, 'review the preview above, then pass --yes'),
-        onPreview({ from, isUndeployed, snapshot, evaluation, hooks }) {
-          const { commit, subject } = snapshot.revision;
-          replacesImages = evaluation.kind === 'evaluated' && Object.keys(evaluation.images.updates).length > 0;
-          const latest = `${from.revision.commit.slice(0, 12)}  ${oneLine(from.revision.subject)}`;
-          io.log(
-            `from    ${latest}${isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : ''}`,
-          );
-          io.log(`back to ${commit.slice(0, 12)}  ${oneLine(subject)}`);
-          if (evaluation.kind === 'evaluated')
-            io.log(
-              [
-                ...paintDiff(io.stderrPainter, formatStackDiff(evaluation.diff)),
-                ...formatPhases(io.stderrPainter, hooks),
-              ].join('\n'),
-            );
+        onPreview(shown) {
+          plan = shown;
+          const { from, to, isUndeployed, diff, hooks } = shown;
+          const note = isUndeployed ? ', which was not deployed; the stack keeps its last deployed revision' : '';
+          io.log(`from    ${from.id.slice(0, 12)}  ${oneLine(from.subject)}${note}`);
+          io.log(`back to ${to.id.slice(0, 12)}  ${oneLine(to.subject)}`);
+          const painter = io.stderrPainter;
+          io.log([...paintDiff(painter, formatStackDiff(diff)), ...formatPhases(painter, hooks)].join('\n'));
         },
       },
     );
     if (json) io.json(result);
     const commit = result.to;
-    const imageHint = replacesImages ? '; the images that it left are skipped until that resume' : '';
+    const imageHint = plan?.replacesImages ? '; the images that it left are skipped until that resume' : '';
     const resumeHint = `it follows git again after its next change in git, or after \`windlass resume ${stack}\`${imageHint}`;
-    if (details === null) {
-      io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
-      return EXIT.done;
-    }
-    const { failures, hold } = details;
+    const failures = details?.failures ?? new Map<string, Fault>();
     for (const [name, fault] of failures) io.log(formatFault(io.stderrPainter, fault, { stack: name }));
     const [first] = failures.values();
     if (first) return toExitCode(first);
-    io.log(
-      hold
-        ? `${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``
-        : `${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`,
-    );
+    const hold = details === null ? plan?.hold : details.hold;
+    if (hold) io.log(`${stack} is ${hold.kind}; it rolls back to ${commit.slice(0, 12)} after \`windlass resume\``);
+    else if (details === null)
+      io.log(`the controller is rolling ${stack} back to ${commit.slice(0, 12)}; ${resumeHint}`);
+    else io.log(`${stack} is back at ${commit.slice(0, 12)}; ${resumeHint}`);
     return EXIT.done;
   },
 };

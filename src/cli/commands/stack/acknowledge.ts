@@ -10,9 +10,10 @@ export const command: Command = {
   usage: 'STACK',
   example: 'windlass stack acknowledge shop',
   arity: [1, 1],
-  async run({ io, json, args, openApp }) {
+  remote: true,
+  async run({ io, json, args, openServices }) {
     const stack = args[0] ?? '';
-    const result = await (await openApp('state')).stacks.acknowledge({ stack });
+    const result = await (await openServices('state')).stacks.acknowledge({ stack });
     const { acknowledged } = result;
     if (json) io.json(result);
     else for (const { message } of acknowledged) io.print(oneLine(message));

@@ -1,14 +1,31 @@
 // `windlass stack start|stop|restart|scale`: manual operations that the controller does not treat as drift.
 
+import type { RunStateResult } from '../../../app/stacks/lifecycle.ts';
 import { plural } from '../../../core/plural.ts';
 import { UsageError } from '../../../core/usage-error.ts';
-import type { Command } from '../../command.ts';
+import type { Command, CommandContext } from '../../command.ts';
 
 const WITHOUT_DATA = {
   'without-data': { type: 'boolean', help: 'let Swarm delete the anonymous volumes of the tasks that end' },
 } as const;
 
-const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: string): Command => ({
+function printRunState({ io, json }: Pick<CommandContext, 'io' | 'json'>, result: RunStateResult): number {
+  const { act, containers, unhooked: skippedHooksReason } = result;
+  if (json) io.json(result);
+  else for (const name of containers) io.print(name);
+  if (skippedHooksReason !== undefined)
+    io.log(
+      `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
+    );
+  io.log(
+    containers.length === 0
+      ? 'nothing to do'
+      : `${act === 'stop' ? 'stopped' : `${act}ed`} ${plural(containers.length, 'container')}`,
+  );
+  return 0;
+}
+
+const defineLifecycleCommand = (action: 'start' | 'stop', summary: string): Command => ({
   path: ['stack', action],
   summary,
   usage: 'STACK',
@@ -16,29 +33,31 @@ const defineLifecycleCommand = (action: 'start' | 'stop' | 'restart', summary: s
   arity: [1, 1],
   drains: true,
   ...(action === 'start' ? {} : { flags: WITHOUT_DATA }),
-  async run({ io, json, flags, args, openApp, call }) {
-    const stack = args[0] ?? '';
-    const withoutData = flags['without-data'] === true;
-    const result = await (await openApp('state')).stacks.changeRunState({ stack, action, withoutData }, call);
-    const { containers, unhooked: skippedHooksReason } = result;
-    if (json) io.json(result);
-    else for (const name of containers) io.print(name);
-    if (skippedHooksReason !== undefined)
-      io.log(
-        `${io.stderrPainter.paint('yellow', 'warning')}: the services' post_start and pre_stop hooks did not run: ${skippedHooksReason}`,
-      );
-    io.log(
-      containers.length === 0
-        ? 'nothing to do'
-        : `${action === 'stop' ? 'stopped' : `${action}ed`} ${plural(containers.length, 'container')}`,
-    );
-    return 0;
+  async run({ io, json, flags, args: [stack = ''], openApp, call }) {
+    const input = { stack, action, withoutData: flags['without-data'] === true };
+    return printRunState({ io, json }, await (await openApp('state')).stacks.changeRunState(input, call));
   },
 });
 
 export const stop = defineLifecycleCommand('stop', 'stop a stack until `windlass stack start`');
 export const start = defineLifecycleCommand('start', 'start a stopped stack');
-export const restart = defineLifecycleCommand('restart', "restart a stack's running containers one at a time");
+
+export const restart: Command = {
+  path: ['stack', 'restart'],
+  summary: "restart a stack's running containers one at a time",
+  details: 'With SERVICE, restarts only that service, even if it has crashed.',
+  usage: 'STACK [SERVICE]',
+  example: 'windlass stack restart shop web',
+  arity: [1, 2],
+  drains: true,
+  remote: true,
+  flags: WITHOUT_DATA,
+  localFlags: ['without-data'],
+  async run({ io, json, flags, args: [stack = '', service], openServices, call }) {
+    const input = { stack, service, withoutData: flags['without-data'] === true };
+    return printRunState({ io, json }, await (await openServices('state')).stacks.restart(input, call));
+  },
+};
 
 const MAX_REPLICAS = 1_000;
 

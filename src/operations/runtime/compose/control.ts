@@ -10,10 +10,11 @@ import type { OperationContext } from '../../context.ts';
 import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
 import { loadComposeHookInput, selectService } from './compose-hook-input.ts';
+import { isRunning, selectRestarted } from './select-restart.ts';
 
 export async function changeComposeRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
   const { deps, observer } = ctx;
-  const { stack, action, signal } = request;
+  const { stack, action, service: only, signal } = request;
   const applied = deps.store.applied(stack);
   const index = await observer.observe('known');
   const containers = orderContainers(
@@ -22,6 +23,12 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
     action,
   );
   if (containers.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no containers`);
+  const selected =
+    only === undefined
+      ? containers.filter((container) =>
+          isAffected(action, container, applied?.roles[container.service] === 'completed'),
+        )
+      : selectRestarted(deps, stack, only, containers);
   const compose = await loadComposeHookInput(ctx, applied, signal);
   const gated = new Set(applied?.desired.services.filter(hasPreStartHooks).map((service) => service.name));
   if (action !== 'stop' && compose.up === null && gated.size > 0)
@@ -32,8 +39,7 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
   request.beforeChange();
   const affected: string[] = [];
   const handledByCompose = new Set<string>();
-  for (const container of containers) {
-    if (!isAffected(action, container, applied?.roles[container.service] === 'completed')) continue;
+  for (const container of selected) {
     signal.throwIfAborted();
     if (compose.up === null || !compose.hooked.has(container.service)) await deps.engine[action](container.id, signal);
     else if (!handledByCompose.has(container.service)) {
@@ -46,9 +52,7 @@ export async function changeComposeRunState(ctx: OperationContext, request: RunS
       // If the `pre_start` hooks fail, the service must stay stopped until a heal runs them again.
       else if (gated.has(container.service)) await restart();
       else {
-        const running = containers
-          .filter((replica) => replica.service === container.service && isAffected(action, replica, false))
-          .map(({ id }) => id);
+        const running = selected.filter((replica) => replica.service === container.service).map(({ id }) => id);
         await withQuiesceRecord(ctx, stack, running, restart);
       }
     }
@@ -74,7 +78,7 @@ function orderContainers(
 
 function isAffected(action: LifecycleAction, container: ObservedContainer, completed: boolean): boolean {
   if (action === 'start') return (container.state === 'exited' || container.state === 'created') && !completed;
-  return container.state === 'running' || container.state === 'restarting';
+  return isRunning(container);
 }
 
 export async function readComposeLogs(

@@ -27,10 +27,13 @@ const isJob = ({ Spec }: SwarmService): boolean => Boolean(Spec.Mode?.Replicated
 export async function changeSwarmRunState(ctx: OperationContext, request: RunStateRequest): Promise<RunStateChange> {
   const { store } = ctx.deps;
   const swarm = returnServicesToNode(ctx.deps);
-  const { stack, action, signal } = request;
+  const { stack, action, service: only, signal } = request;
   const before = await ctx.observer.observeSwarm();
-  const services = listServices(before, getProjectName(stack));
-  if (services.length === 0) throw new Fault('NOT_FOUND', `stack ${stack} has no services`);
+  const services = listServices(before, getProjectName(stack)).filter(
+    (service) => only === undefined || getServiceKey(service, getNamespace(service)) === only,
+  );
+  if (services.length === 0)
+    throw new Fault('NOT_FOUND', `stack ${stack} has no ${only === undefined ? 'services' : `service ${only}`}`);
   const roles = store.applied(stack)?.roles ?? {};
   const edit = EDITS[action];
   const isOneShot = (service: SwarmService): boolean =>

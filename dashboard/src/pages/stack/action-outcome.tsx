@@ -1,0 +1,107 @@
+// Tells the operator how an action on a stack is going, and how it ended.
+import { Button, CloseButton } from '@mantine/core';
+import type { RollbackResult } from '../../../../src/app/deployments/rollback.ts';
+import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import { plural } from '../../../../src/core/plural.ts';
+import { formatSize } from '../../../../src/core/size.ts';
+import type { BackupResult } from '../../../../src/state/records/backup.ts';
+import { ApiError, OutcomeUnknown } from '../../api/client.ts';
+import { Banner } from '../../components/banner.tsx';
+import { ErrorState } from '../../components/states.tsx';
+import { type Appearance, findCondition } from '../../status/stack-status.ts';
+import type { Actions } from './use-actions.ts';
+
+const succeed = (label: string): Appearance => ({ label, tone: 'good' });
+
+const describeBackup = ({ archive, sizeBytes, partial }: BackupResult): string =>
+  `Backed up to archive ${archive.slice(0, 12)}, ${formatSize(sizeBytes)}${partial ? '; some data is left out' : ''}`;
+
+/** The API only records a rollback, so its outcome is read from the stack's status. */
+function describeRollback({ to }: RollbackResult, status: StackStatus | undefined): Appearance {
+  const commit = to.slice(0, 7);
+  const requested = { label: `Rollback to ${commit} requested`, tone: 'neutral' } as const;
+  if (!status) return requested;
+  const { applied, attempt, conditions } = status;
+  if (attempt?.revision === to)
+    return attempt.lastFault
+      ? { label: `The rollback to ${commit} failed`, tone: 'bad' }
+      : { label: `Rolling back to ${commit}`, tone: 'busy' };
+  const isSettled = findCondition({ conditions }, 'Ready')?.reason === 'RolledBack' && attempt === null;
+  return isSettled && applied?.revision === to ? succeed(`Rolled back to ${commit}`) : requested;
+}
+
+interface Props {
+  readonly status: StackStatus | undefined;
+  readonly actions: Actions;
+}
+
+export function ActionOutcome({ status, actions: { calls, propose } }: Props) {
+  const { reconcile, suspend, resume, backup, rollback, restart, acknowledge } = calls;
+  const outcomes = [
+    { goal: 'reconcile the stack', call: reconcile, done: succeed('Reconcile triggered') },
+    { goal: 'suspend the stack', call: suspend, done: succeed('Suspension recorded') },
+    {
+      goal: 'resume the stack',
+      call: resume,
+      done: succeed(resume.data?.lifted.length ? 'Resumed' : 'Resumed; no hold was lifted'),
+    },
+    { goal: 'back up the stack', call: backup, done: backup.data && succeed(describeBackup(backup.data)) },
+    { goal: 'roll back the stack', call: rollback, done: rollback.data && describeRollback(rollback.data, status) },
+    {
+      goal: 'restart the service',
+      call: restart,
+      done: restart.data && succeed(`Restarted ${restart.data.containers.join(', ') || 'nothing'}`),
+    },
+    {
+      goal: 'acknowledge the data',
+      call: acknowledge,
+      done: succeed(
+        `Acknowledged ${plural(acknowledge.data?.acknowledged.length ?? 0, 'location')}; nothing was deleted`,
+      ),
+    },
+  ];
+  const planAgain = (): void => {
+    const { to } = rollback.variables as { readonly to?: string };
+    propose({ action: 'rollback', ...(to && { to }) });
+  };
+  return (
+    <>
+      {backup.isPending && <Banner tone="busy" title="Backing up" />}
+      {restart.isPending && <Banner tone="busy" title="Restarting" />}
+      {outcomes.map((outcome) => (
+        <Outcome key={outcome.goal} {...outcome} onPlanAgain={planAgain} />
+      ))}
+    </>
+  );
+}
+
+interface OutcomeProps {
+  readonly goal: string;
+  readonly call: Actions['calls'][keyof Actions['calls']];
+  readonly done: Appearance | undefined;
+  readonly onPlanAgain: () => void;
+}
+
+function Outcome({ goal, call: { error, isSuccess, reset }, done, onPlanAgain }: OutcomeProps) {
+  const dismiss = <CloseButton size="sm" aria-label="Dismiss" onClick={reset} />;
+  if (error instanceof OutcomeUnknown)
+    return (
+      <Banner tone="warn" title="The connection was lost before the outcome arrived" action={dismiss}>
+        The controller has the request to {goal}, and does not need this page for it. See History and Events.
+      </Banner>
+    );
+  if (error instanceof ApiError && error.code === 'PLAN_STALE') {
+    const review = (
+      <Button size="xs" variant="default" onClick={onPlanAgain}>
+        Show the new plan
+      </Button>
+    );
+    return (
+      <Banner tone="warn" title="Nothing was rolled back" action={review}>
+        The stack has changed since the plan was shown.
+      </Banner>
+    );
+  }
+  if (error) return <ErrorState title={`Cannot ${goal}`} error={error} />;
+  return isSuccess && done && <Banner tone={done.tone} title={done.label} action={dismiss} />;
+}

@@ -1,0 +1,79 @@
+// Shows the plan of a rollback, and confirms exactly that plan.
+import { Text } from '@mantine/core';
+import { useQuery } from '@tanstack/react-query';
+import { useId } from 'react';
+import type { RollbackCommit, RollbackPlan } from '../../../../src/app/deployments/rollback-plan.ts';
+import { getJson, stackPath } from '../../api/client.ts';
+import { Banner } from '../../components/banner.tsx';
+import { ErrorState, LoadingState } from '../../components/states.tsx';
+import { Changes, DueHooks } from './changes.tsx';
+import { Dialog } from './dialog.tsx';
+import { CommitId } from './parts.tsx';
+import type { Actions } from './use-actions.ts';
+
+interface Props {
+  readonly stack: string;
+  readonly to: string | undefined;
+  readonly actions: Actions;
+}
+
+export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) {
+  // Each opening loads its own plan, which then must not change while the operator reads it.
+  const { data: plan, ...query } = useQuery({
+    queryKey: ['rollback', useId()],
+    queryFn: ({ signal }) => getJson<RollbackPlan>(stackPath(stack, 'rollback'), { params: { to }, signal }),
+    staleTime: 'static',
+    gcTime: 0,
+  });
+  return (
+    <Dialog
+      title={`Roll back ${stack}`}
+      confirm="Roll back"
+      isWide
+      onClose={() => propose(null)}
+      onSubmit={plan && (() => run('rollback', { to, digest: plan.digest }))}
+    >
+      {plan ? (
+        <Plan {...plan} />
+      ) : query.error ? (
+        <ErrorState title="Cannot plan a rollback" error={query.error} />
+      ) : (
+        <LoadingState />
+      )}
+    </Dialog>
+  );
+}
+
+const Commit = ({ id, subject, author }: RollbackCommit) => (
+  <>
+    <CommitId id={id} /> <bdi>{subject}</bdi> {author && <span className="dimmed">· {author}</span>}
+  </>
+);
+
+function Plan({ from, to, isUndeployed, replacesImages, diff, hooks, hold }: RollbackPlan) {
+  return (
+    <>
+      <dl className="field-list">
+        <dt>From</dt>
+        <dd>
+          <Commit {...from} /> {isUndeployed && <span className="dimmed">· never deployed successfully</span>}
+        </dd>
+        <dt>Back to</dt>
+        <dd>
+          <Commit {...to} />
+        </dd>
+      </dl>
+      {hold && (
+        <Banner tone="paused" title={`The stack is ${hold.kind}`}>
+          It rolls back once it is resumed.
+        </Banner>
+      )}
+      <Changes {...diff} />
+      <DueHooks hooks={hooks} />
+      <Text size="sm">
+        <b>A rollback does not bring back data.</b> It lasts until the stack changes in git or is resumed.
+        {replacesImages && ' The images that it leaves are skipped until that resume.'}
+      </Text>
+    </>
+  );
+}

@@ -1,0 +1,114 @@
+// Describes a rollback before it runs, with a digest by which a confirmation refers to what was shown.
+
+import type { StackDiff } from '../../core/diff/change.ts';
+import { Fault, ignoreFault } from '../../core/fault.ts';
+import { digestParts } from '../../core/render/content-digests.ts';
+import type { Hold } from '../../core/state/applied.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
+import type { HookPreview } from '../../operations/hooks/due-phases.ts';
+import { digestDeclaration, digestDeployHooks } from '../../operations/hooks/hooks-digest.ts';
+import { hasImageUpdates } from '../../operations/images/stack-images.ts';
+import { findCurrentHold } from '../../operations/reconcile/current-hold.ts';
+import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts';
+import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
+import { checkRevision } from '../../operations/source/check-revision.ts';
+import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
+import type { CommitFacts } from '../../ports/source.ts';
+import type { StackInput } from '../call.ts';
+import { requireStack } from '../stacks/lookup.ts';
+
+export interface RollbackInput extends StackInput {
+  /** The target commit. By default, the previously deployed revision. */
+  readonly to?: string | undefined;
+}
+
+export type RollbackCommit = Pick<CommitFacts, 'id' | 'subject' | 'author'>;
+
+export interface RollbackPlan extends StackInput {
+  /** The revision that the rollback leaves. */
+  readonly from: RollbackCommit;
+  readonly to: RollbackCommit;
+  /** True if `from` was never deployed successfully, so the target is the applied revision. */
+  readonly isUndeployed: boolean;
+  /** The rollback leaves newer images of the same names, which are skipped until the stack is resumed. */
+  readonly replacesImages: boolean;
+  readonly diff: StackDiff;
+  readonly hooks: readonly HookPreview[];
+  /** The rollback waits until this hold ends. */
+  readonly hold: Hold | null;
+  readonly digest: string;
+}
+
+export interface PreparedRollback {
+  readonly plan: RollbackPlan;
+  /** The newest commit at the time of the plan. Its version of the stack is the one to reject. */
+  readonly newest: FleetSnapshot;
+}
+
+/** Throws if the newest commit is rejected, if there is no target, or if the target cannot be deployed. */
+export async function prepareRollback(ctx: OperationContext, { stack, to }: RollbackInput): Promise<PreparedRollback> {
+  const { store, source } = ctx.deps;
+  await requireStack(ctx, stack);
+  const newest = await ctx.reader.read(await source.fetch());
+  const rejection = await checkRevision(ctx, newest.revision.commit);
+  if (rejection) throw rejection;
+  const { isUndeployed, evaluation, hooks } = await previewRollback(ctx, stack, newest, to);
+  if (evaluation.kind === 'refused') throw evaluation.fault;
+  if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
+
+  const describeCommit = async (commit: string): Promise<RollbackCommit> => {
+    // A force push may have removed the deployed commit.
+    const facts = await source.commit(commit).catch(ignoreFault);
+    return { id: commit, subject: facts?.subject ?? '', author: facts?.author ?? '' };
+  };
+  const target = evaluation.snapshot.revision.commit;
+  const deployed = [store.attempt(stack)?.revision, isUndeployed ? undefined : store.applied(stack)?.revision];
+  const plan = {
+    stack,
+    from: await describeCommit(deployed.find((commit) => commit && commit !== target) ?? newest.revision.commit),
+    to: await describeCommit(target),
+    isUndeployed,
+    replacesImages: hasImageUpdates(evaluation.images),
+    diff: evaluation.diff,
+    hooks,
+    hold: findCurrentHold(ctx.deps, newest.fleet.stacks.get(stack) ?? evaluation.stack),
+    digest: digestRollback(evaluation, newest),
+  };
+  return { plan, newest };
+}
+
+/** Throws PLAN_STALE unless the rollback is still the one with this digest. */
+export async function revalidateRollback(
+  ctx: OperationContext,
+  input: RollbackInput,
+  digest: string,
+): Promise<PreparedRollback> {
+  const prepared = await prepareRollback(ctx, input);
+  if (prepared.plan.digest === digest) return prepared;
+  throw new Fault('PLAN_STALE', `stack ${input.stack} has changed since its rollback was planned; nothing was done`, {
+    data: { cure: 'look at the new plan, and roll back again if that is still needed' },
+  });
+}
+
+const REPLACING_REPAIRS: readonly string[] = ['create', 'recreate', 'remove'];
+
+/**
+ * Leaves out which containers happen to run, or the plan of a crashing stack would never last until it is confirmed.
+ * Commits that do not touch the stack do not count either.
+ */
+function digestRollback(target: EvaluatedStack, newest: FleetSnapshot): string {
+  const { name, snapshot, resolved, images, applied, diff } = target;
+  const rejected = newest.fleet.stacks.get(name);
+  const replaced = diff.changes.filter(({ repair }) => REPLACING_REPAIRS.includes(repair));
+  return digestParts(
+    JSON.stringify([
+      name,
+      rejected && digestDeclaration(rejected),
+      [applied?.desired.digest, applied?.imageIds],
+      [snapshot.revision.commit, resolved.desired.digest, images.updates, digestDeployHooks(target)],
+      [...new Set(replaced.map(({ service }) => service))].sort(),
+      diff.leaves,
+    ]),
+  );
+}
