@@ -114,6 +114,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       },
       bundled: readBundledApps(),
       ...(options.secrets?.stores && { secretSchemes: Object.keys(options.secrets.stores).sort() }),
+      ...(options.hostAccess && { hostAccess: options.hostAccess }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
       owner: OWNER,

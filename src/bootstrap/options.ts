@@ -1,8 +1,10 @@
 // The settings from which the dependencies are created.
+
 import type { SourceAccess } from '../adapters/git/fetch/credentials.ts';
 import type { ResticRepositoryOptions } from '../adapters/restic/repository.ts';
 import type { StoreLocation } from '../core/archive/store-config.ts';
 import type { ForgeAddress } from '../core/forge/address.ts';
+import type { HostAccessPolicy } from '../core/host-access/policy.ts';
 import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { SecretStore } from '../core/spec/kinds/controller.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
@@ -60,6 +62,7 @@ export interface DependencyOptions {
   readonly envFileDirectories?: readonly string[];
   readonly nodes?: Dependencies['settings']['nodes'];
   readonly trust?: TrustOptions;
+  readonly hostAccess?: HostAccessPolicy;
   readonly archives?: ArchiveOptions;
   readonly receivers?: readonly ReceiverSettings[];
   readonly publicUrl?: string;

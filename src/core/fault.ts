@@ -99,6 +99,10 @@ export const FAULTS = {
     retry: 'retry',
     help: 'mount the disk, put the path back, or correct `--overlay`; to start without the data, create the directory with a .keep file in it',
   },
+  HOST_ACCESS_REFUSED: {
+    retry: 'retry',
+    help: "change the stack, or add it to `hostAccess.allow` in the controller's windlass.yaml",
+  },
   MOUNT_NOT_ON_NODE: {
     retry: 'retry',
     help: 'copy it to that path on the node, or create an empty folder there to start without it; or commit it, encrypted with SOPS if it is secret',

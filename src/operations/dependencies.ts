@@ -1,5 +1,6 @@
 // The ports and settings that every operation receives. They are created once, at startup.
 
+import type { HostAccessPolicy } from '../core/host-access/policy.ts';
 import type { DeployWindow } from '../core/status/deploy-window.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -40,6 +41,8 @@ export interface Settings {
   readonly bundled: Readonly<Record<string, string>>;
   /** The schemes of the external secret stores, such as `op`. */
   readonly secretSchemes?: readonly string[];
+  /** Absent if every stack may reach the host. */
+  readonly hostAccess?: HostAccessPolicy;
   /** The host folders in which backups may read and restores may write. Default: none. */
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */

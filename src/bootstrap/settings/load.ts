@@ -12,6 +12,7 @@ import { parseArchives } from './archives.ts';
 import { readConfigFile } from './config-file.ts';
 import { parseOptionalDuration } from './duration.ts';
 import { parseForge } from './forge.ts';
+import { parseHostAccess } from './host-access.ts';
 import { findControllerOverlay, parseEngine, parseNodes } from './nodes.ts';
 import { parseReceivers } from './notify.ts';
 import { parseReconcileSchedule } from './schedule.ts';
@@ -63,6 +64,7 @@ export async function loadSettings(flags: Flags, { detached = false } = {}): Pro
     ...parseReconcileSchedule(config),
     nodes: parseNodes(config),
     ...parseTrust(config),
+    ...parseHostAccess(config, textFlag(flags, 'config') ?? 'windlass.yaml'),
     ...parseArchives(config),
     ...parseVault(config),
     ...parseReceivers(config),

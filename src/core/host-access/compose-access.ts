@@ -30,7 +30,8 @@ const BUILD_RULES: Rules = {
   additional_contexts: (others, boundary) => Object.values(asMap(others)).flatMap((one) => checkContext(one, boundary)),
   dockerfile(file, boundary, { context }) {
     const path = String(file).startsWith('/') ? String(file) : posix.join(String(context), String(file));
-    return path.startsWith('/') ? checkPath(path, boundary, 'builds from') : [];
+    const isReported = checkContext(context, boundary).length > 0;
+    return path.startsWith('/') && !isReported ? checkPath(path, boundary, 'builds from') : [];
   },
   cache_from: unless(REGISTRY_CACHE, 'path', () => 'reads a build cache that is not in a registry'),
   cache_to: unless(REGISTRY_CACHE, 'path', () => 'writes a build cache that is not in a registry'),
@@ -84,18 +85,19 @@ const SERVICE_RULES: Rules = {
       : [],
   // The engine runs the other drivers itself, with the host's sockets, files and credentials.
   logging: (logging, ...rest) =>
-    unless(/^(?:json-file|local|journald|none)$/, 'socket', (name) => `uses the log driver ${name}`)(
-      asMap(logging).driver,
-      ...rest,
-    ),
+    unless(
+      /^(?:json-file|local|journald|none)$/,
+      'socket',
+      (name) => `uses the log driver ${name}`,
+    )(asMap(logging).driver, ...rest),
 };
 
-function checkVolumeOptions(options: unknown, boundary: Boundary): readonly Grant[] {
+/** Even a folder of the stack counts, because a container's mounts do not show what such a volume leads to. */
+function checkVolumeOptions(options: unknown): readonly Grant[] {
   const { type, o: flags = '', device } = asMap(options);
-  const isBind = /(?:^|,)r?bind(?:,|$)/.test(String(flags));
-  if (isBind) return checkPath(device, boundary, 'mounts');
+  if (/(?:^|,)r?bind(?:,|$)/.test(String(flags))) return [{ kind: 'path', description: `is bound to ${device}` }];
   // The options of a network file system can hold its password.
-  return type === 'tmpfs' ? [] : [{ kind: 'volume', description: `has the host mount a ${type} file system` }];
+  return type === 'tmpfs' ? [] : [{ kind: 'volume', description: `has the host mount a file system of type ${type}` }];
 }
 
 const VOLUME_RULES: Rules = {

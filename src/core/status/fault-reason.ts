@@ -35,6 +35,7 @@ export const FAULT_REASONS = {
   NOT_PREVIEWED: 'Failed',
   HOST_FILE_REFUSED: 'Failed',
   OVERLAY_UNAVAILABLE: 'Failed',
+  HOST_ACCESS_REFUSED: 'Failed',
   MOUNT_NOT_ON_NODE: 'Failed',
   OVERLAY_CONFLICT: 'Failed',
   SWARM_FILE_MISSING: 'Failed',

@@ -2,6 +2,7 @@
 
 import { Fault } from '../../core/fault.ts';
 import type { HookState } from '../../core/hook/run-state.ts';
+import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/template-context.ts';
 import { findTokens, replaceTokens } from '../../core/render/secrets/token.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
@@ -196,7 +197,7 @@ export function createHookDeps(
 
 const LOOPBACK = /^(?:localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
 
-/** The controller sends the request, so one for the stack's own port on loopback would reach whatever has that port here. */
+/** The controller sends the request, so one to loopback reaches whatever has that port on the controller's host. */
 export async function assertReachesNode(
   deps: Dependencies,
   { stack, services }: Desired,
@@ -204,10 +205,12 @@ export async function assertReachesNode(
 ): Promise<void> {
   const node = getNodeName(stack);
   const url = URL.parse(address);
-  if (node === LOCAL_NODE || !url || !LOOPBACK.test(url.hostname)) return;
+  if (!url || !LOOPBACK.test(url.hostname)) return;
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
   const isOwnPort = services.some(({ ports }) => ports.some(({ published }) => published === port));
-  if (isOwnPort && !(await deps.sharesFileSystem()))
+  if (!isOwnPort && isConfined(deps.settings.hostAccess, stack))
+    throw new Fault('HOST_ACCESS_REFUSED', `${url.host} is on the controller's host, and is no port of ${stack}`);
+  if (isOwnPort && node !== LOCAL_NODE && !(await deps.sharesFileSystem()))
     throw new Fault(
       'HOOK_FAILED',
       `${url.host} is on the controller's host, but the stack publishes port ${port} on node ${node}; use the node's address, or an \`exec\` action`,

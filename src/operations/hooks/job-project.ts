@@ -7,6 +7,7 @@ import type { JobProject } from '../../hooks/engine-ports.ts';
 import type { OperationContext } from '../context.ts';
 import { buildServices } from '../images/build-services.ts';
 import { loadPinnedModel } from '../images/pin-model.ts';
+import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
 import { writePlaintext } from '../sops/plaintext.ts';
 import type { HookSubject } from './load-revision.ts';
 
@@ -19,8 +20,17 @@ export async function prepareJobProject(
   const { desired } = resolved;
   const deployed = { desired, model: await loadPinnedModel(ctx, resolved, signal) };
   const active = desired.services.find((service) => service.name === name);
+  const project = name === null || active ? deployed : await ctx.resolver.resolveForJob(stack, snapshot, name, signal);
+  // A commit that changes only hooks deploys nothing, so no deploy may have checked this job.
+  const refusal = await findIndirectAccess(ctx.deps, {
+    stack,
+    snapshot,
+    desired: project.desired,
+    readModel: async () => project.model.text,
+    observe: () => ctx.observer.observe('known'),
+  });
+  if (refusal) throw refusal;
   if (name === null || (active && active.replicas > 0)) return deployed;
-  const project = active ? deployed : await ctx.resolver.resolveForJob(stack, snapshot, name, signal);
   if (project.desired.decrypted && !desired.swarm) await writePlaintext(ctx.deps, project.desired);
   const image = project.desired.services.find((service) => service.name === name)?.image ?? '';
   // A migration must run the very image that the servers get, which may not be the one that the tag points to.

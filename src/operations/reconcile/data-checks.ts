@@ -3,6 +3,7 @@
 import { asFault, type Fault } from '../../core/fault.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { findConflictFault } from '../mounted-files/conflicts.ts';
+import { findIndirectAccess } from '../mounted-files/indirect-access.ts';
 import type { EvaluatedStack, StackEvaluation } from '../resolve/evaluated-stack.ts';
 import { findForbiddenChange } from '../runtime/forbidden-changes.ts';
 import { checkSwarmVolumes } from '../runtime/swarm/changed-volumes.ts';
@@ -64,7 +65,14 @@ export async function findDataFault(
   const { name, diff, attempt, applied, resolved } = stack;
   const needsData = !startsEmpty.includes(name);
   const isInSync = diff.changes.length === 0 && !attempt && applied?.desired.digest === resolved.desired.digest;
+  const planned = {
+    ...stack,
+    desired: resolved.desired,
+    readModel: resolved.modelText,
+    observe: async () => stack.index,
+  };
   const checks = {
+    hostAccess: () => !isInSync && findIndirectAccess(deps, planned).catch((error) => asFault(error, 'FILES_FAILED')),
     dataOnOtherNode: () => needsData && checkNodeChange(deps, (node) => fleet.forNode(node).deps, stack),
     dataOfOtherRuntime: () => needsData && checkRuntimeData(deps, stack),
     dataOfFormerName: () => renames.get(name),

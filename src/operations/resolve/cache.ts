@@ -1,6 +1,7 @@
 // The last result of each stack, in memory and in the state store, so that unchanged input costs no Compose call.
 
 import { createHash } from 'node:crypto';
+import { isConfined } from '../../core/host-access/policy.ts';
 import type { SecretRef } from '../../core/render/app/render-app.ts';
 import { HASH_RECIPE } from '../../core/render/config-hash.ts';
 import type { Desired, Model } from '../../core/state/desired.ts';
@@ -70,6 +71,7 @@ export class ResolveCache {
       hostFiles.overlay,
       hostFiles.allowedDirectories,
       ...(settings.secretSchemes ?? []),
+      ...(isConfined(settings.hostAccess, stack.name) ? [settings.hostAccess.controllerPaths] : []),
       state.stack.digestAliases.get(stack.name),
     ];
     return createHash('sha256').update(JSON.stringify(input)).digest('hex');

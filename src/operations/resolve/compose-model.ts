@@ -21,6 +21,7 @@ import { digestInputs } from './digests/input-digests.ts';
 import { buildEnvFileOverride } from './inputs/literal-env-files.ts';
 import { fillScratch, replaceScratch, type Scratch } from './inputs/scratch.ts';
 import { type StagedInputs, stageInputs } from './inputs/stage-inputs.ts';
+import { refuseHostAccess, refuseRemoteFiles } from './refuse-host-access.ts';
 import type { Resolution } from './resolution.ts';
 import { MODEL_REWRITES } from './stages.ts';
 import { checkRuntimeKeys } from './swarm-stack.ts';
@@ -33,6 +34,7 @@ export async function buildModel(
 ): Promise<string> {
   warnAboutIgnoredVars(resolution, declaration.environment);
   const inputs = await stageInputs(resolution, declaration);
+  refuseRemoteFiles(resolution, inputs);
   await checkNodeChoices(resolution);
   const folder = await resolution.deps.files.scratch();
   try {
@@ -100,7 +102,9 @@ async function runCompose(
     output = await deps.engine.resolve(input);
   }
 
-  const unlabeled = await rewriteModel(resolution, replaceScratch(output, scratch, treeDir));
+  const declared = replaceScratch(output, scratch, treeDir);
+  const unlabeled = await rewriteModel(resolution, declared);
+  refuseHostAccess(resolution, context, declared);
   await checkServices(resolution, unlabeled);
   checkRuntimeKeys(resolution, unlabeled);
   const relocatedContext = { ...context, ...resolution.contextFields };

@@ -302,6 +302,8 @@ export function openCompose(options: {
       const env: Record<string, string> = {
         ...buildEnvironment(input.model.environment),
         ...(hasBuildx ? {} : { DOCKER_BUILDKIT: '0' }),
+        // The project folder is no checkout, and git would obey a `.git/config` that a container wrote there.
+        BUILDX_GIT_INFO: 'false',
       };
       let helperFailure: string | undefined;
       const onFailure = (message: string): void => {

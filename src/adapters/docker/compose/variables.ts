@@ -5,7 +5,7 @@ import type { ResolveInput } from '../../../ports/container-engine.ts';
 
 /** In the process environment, these would select the engine, the programs that run, or how Compose behaves. */
 export const RESERVED_NAMES =
-  /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*|CLI_.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*)$/;
+  /^(?:COMPOSE_.*|DOCKER_(?:HOST|CONFIG|CONTEXT|TLS|TLS_VERIFY|CERT_PATH|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|CONTENT_TRUST.*|CLI_.*)|BUILDX_.*|BUILDKIT_.*|PATH|HOME|LD_.*|GCONV_PATH|GLIBC_TUNABLES|BASH_ENV|BASH_FUNC_.*|SHELLOPTS)$/;
 
 /**
  * Compose spends about a quarter of a short run on garbage collection. A project would see the variable that postpones

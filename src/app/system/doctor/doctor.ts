@@ -12,6 +12,7 @@ import type { Call } from '../../call.ts';
 import { checkBackups } from './backup-check.ts';
 import { CheckFailure, type CheckResult, STATE_HELP, toFailedCheck } from './check-result.ts';
 import { checkEncryption } from './encryption-check.ts';
+import { checkHostAccess } from './host-access-check.ts';
 import { checkNodes } from './node-checks.ts';
 import { checkReceivers } from './notify-check.ts';
 
@@ -42,6 +43,7 @@ export async function runDoctor(ctx: OperationContext, { signal }: Call): Promis
   );
   await check('vault', '', () => doctorChecks.vault(ctx));
   await check('trust', 'run `windlass trust status`', () => doctorChecks.trust(ctx, tip));
+  results.push(...checkHostAccess(ctx.deps));
   if (ctx.deps.statusWriter) results.push(await checkStatus(ctx.deps, ctx.deps.statusWriter, signal));
   for (const target of listStores(ctx))
     await check(target.name, '', () =>

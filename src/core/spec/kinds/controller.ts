@@ -3,7 +3,7 @@ import { type Static, Type } from 'typebox';
 import { FORGE_KINDS } from '../../forge/address.ts';
 import { Cron, Duration, documentHeader, mapOf, Name, oneOf, strict, Timezone, Url, Window } from './common.ts';
 import { Receiver } from './receiver.ts';
-import { HostPath } from './stack.ts';
+import { HostPath, StackReference } from './stack.ts';
 
 const Path = Type.String({ pattern: '^[^\\u0000]{1,4096}$', description: 'a path on the host of the controller' });
 const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$', description: 'a SHA-256 of 64 lower-case hex digits' });
@@ -373,6 +373,15 @@ const Api = Type.Object(
   { ...strict, description: 'the HTTP interface' },
 );
 
+const HostAccess = Type.Object(
+  {
+    allow: Type.Array(StackReference, {
+      description: 'the stacks that may reach the host, as NAME on any node or NAME@NODE; `[]` allows none',
+    }),
+  },
+  { ...strict, description: 'a map that refuses privileges, host paths and the like in all other stacks' },
+);
+
 export const Controller = Type.Object(
   {
     ...documentHeader('Controller'),
@@ -383,6 +392,7 @@ export const Controller = Type.Object(
     ),
     sources: Type.Optional(Type.Array(Source, { minItems: 1, description: 'the repositories to watch' })),
     trust: Type.Optional(Trust),
+    hostAccess: Type.Optional(HostAccess),
     nodes: Type.Optional(mapOf(Name, Node, 'the engines; `local` is the default one')),
     reconcile: Type.Optional(Reconcile),
     vault: Type.Optional(Vault),

@@ -17,7 +17,7 @@ import {
 } from './common.ts';
 import { actionDefinition, Hooks } from './hooks.ts';
 
-const StackReference = Type.String({
+export const StackReference = Type.String({
   pattern: '^[a-z0-9][a-z0-9_-]{0,62}(?:@[a-z0-9][a-z0-9_-]{0,62})?$',
   description: 'the name of a stack, or NAME@NODE',
 });

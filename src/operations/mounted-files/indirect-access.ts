@@ -1,0 +1,117 @@
+// Finds the ways to the host that a confined stack's declaration does not show: links, and images that others run.
+// The engine follows links in a mount source at every start, and a container can make one wherever it may write.
+import { dirname, join, relative } from 'node:path';
+import { normalizeImageTag, type ObservedIndex } from '../../core/diff/observed-index.ts';
+import { Fault } from '../../core/fault.ts';
+import { type HostAccessPolicy, isConfined } from '../../core/host-access/policy.ts';
+import { isStrictlyWithin, isWithin } from '../../core/paths.ts';
+import { listUsedPaths } from '../../core/render/mounts/used-paths.ts';
+import type { Desired } from '../../core/state/desired.ts';
+import { formatStackId } from '../../core/state/stack-id.ts';
+import type { HostPaths } from '../../ports/host-files.ts';
+import type { Dependencies } from '../dependencies.ts';
+import { getStacksDir, getTreeDir } from '../stack-paths.ts';
+import { listContainerJobs, listJobMounts, type ResolvedStack } from './stack-mounts.ts';
+
+/** The stack as it is about to run. */
+export interface PlannedStack extends Pick<ResolvedStack, 'stack' | 'snapshot'> {
+  readonly desired: Desired;
+  readonly readModel: () => Promise<string>;
+  readonly observe: () => Promise<ObservedIndex>;
+}
+
+interface Use {
+  readonly path: string;
+  readonly isWritable: boolean;
+  /** Null if the use is only planned. */
+  readonly container: string | null;
+}
+
+const OWN_HELPER_IMAGE = /^windlass-helper:/;
+
+export async function findIndirectAccess(deps: Dependencies, planned: PlannedStack): Promise<Fault | null> {
+  const { hostAccess: policy } = deps.settings;
+  const { name, runtime } = planned.stack;
+  // Swarm neither builds nor mounts the project folder.
+  if (!isConfined(policy, name) || runtime === 'swarm') return null;
+  const model = await planned.readModel();
+  const problem = findReservedImage(deps, policy, planned.desired, model) ?? (await findLink(deps, planned, model));
+  return problem === null ? null : new Fault('HOST_ACCESS_REFUSED', `${name} ${problem}`, { data: { stack: name } });
+}
+
+function findReservedImage(
+  { store }: Dependencies,
+  policy: HostAccessPolicy,
+  { services }: Desired,
+  model: string,
+): string | null {
+  const project = JSON.parse(model) as { services: Record<string, { build?: { tags?: string[] } }> };
+  const built = services.flatMap(({ name, image, build }) =>
+    build ? [image, ...(project.services[name]?.build?.tags ?? [])] : [],
+  );
+  if (built.length === 0) return null;
+  const trusted = store.allApplied().filter(({ stack }) => !isConfined(policy, stack));
+  const images = trusted.flatMap(({ desired }) => desired.services.map(({ image }) => image));
+  const reserved = [...policy.helperImages, ...images].map(normalizeImageTag);
+  const image = built.map(normalizeImageTag).find((tag) => OWN_HELPER_IMAGE.test(tag) || reserved.includes(tag));
+  return image === undefined ? null : `builds the image ${image}, which runs with access to the host`;
+}
+
+async function findLink(deps: Dependencies, planned: PlannedStack, model: string): Promise<string | null> {
+  const { stack, desired } = planned;
+  const treeDir = getTreeDir(deps.settings.stateDir, stack.name);
+  const roots = [treeDir, ...(desired.overlay ? [desired.overlay.directory] : [])];
+  const findRoot = (path: string): string | undefined => roots.find((root) => isWithin(path, root));
+  const wanted = listPlannedUses(planned, model).filter(({ path }) => findRoot(path));
+  const links = stack.files.flatMap(({ mode, path }) => (mode === '120000' ? join(treeDir, path) : []));
+  if (wanted.length + links.length === 0) return null;
+  const current = listCurrentUses(deps, await planned.observe()).filter(({ path }) => findRoot(path));
+  const uses = [...wanted, ...current];
+  for (const use of uses) {
+    const link = links.find((path) => isWithin(use.path, path));
+    if (link) return `uses ${describeUse(use)} through the link ${relative(treeDir, link)}`;
+    const writer = (use.container === null ? uses : wanted).find(
+      ({ path, isWritable }) => isWritable && isStrictlyWithin(use.path, path),
+    );
+    if (writer)
+      return `uses ${describeUse(use)} inside the writable ${describeUse(writer)}, so a container could replace it with a link`;
+  }
+  for (const { path } of wanted)
+    if (await leadsThroughLink(deps.hostFiles, findRoot(path) ?? treeDir, path)) return `uses ${path} through a link`;
+  return null;
+}
+
+const describeUse = ({ path, container }: Use): string => (container === null ? path : `${path} of ${container}`);
+
+function listPlannedUses(planned: PlannedStack, model: string): readonly Use[] {
+  const jobMounts = listContainerJobs(planned).flatMap((job) => listJobMounts(job, planned.desired));
+  return [
+    ...listUsedPaths(model).flatMap(({ kind, path, isWritable = false }) =>
+      kind === 'dockerfile' ? [] : { path, isWritable, container: null },
+    ),
+    ...jobMounts.flatMap(({ source, readOnly }) =>
+      source === null ? [] : { path: source, isWritable: !readOnly, container: null },
+    ),
+  ];
+}
+
+/** Only the containers of confined stacks count: the others need no link to reach the host. */
+function listCurrentUses({ settings, node }: Dependencies, { observed }: ObservedIndex): readonly Use[] {
+  return observed.containers
+    .filter(({ workingDir }) => isWithin(workingDir, getStacksDir(settings.stateDir)))
+    .filter(({ project }) => isConfined(settings.hostAccess, node ? formatStackId(project, node) : project))
+    .flatMap(({ name, mounts }) =>
+      mounts.flatMap(({ kind, source, isReadOnly }) =>
+        kind === 'bind' ? { path: source, isWritable: !isReadOnly, container: name } : [],
+      ),
+    );
+}
+
+/** The engine creates the missing end of a path, so its last existing folder decides. */
+async function leadsThroughLink(files: HostPaths, root: string, path: string): Promise<boolean> {
+  if (path === root) return false;
+  const [base, found] = await Promise.all([files.inspect(root), files.inspect(path)]);
+  if (base === null) return false;
+  if (found === null) return leadsThroughLink(files, root, dirname(path));
+  return found.realPath !== join(base.realPath, relative(root, path));
+}
