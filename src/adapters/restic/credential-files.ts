@@ -1,4 +1,4 @@
-// Checks restic's password file and reads the variables for its storage backend.
+// Checks restic's password file and collects the variables for its storage backend.
 import { readFileSync, type Stats, statSync } from 'node:fs';
 import { Fault } from '../../core/fault.ts';
 import { parseDotenv } from '../../core/spec/dotenv.ts';
@@ -22,26 +22,39 @@ export function checkPrivateFile(path: string, description: string, maxBytes: nu
     throw fileFault(`is accessible to other users (mode ${(stats.mode & 0o777).toString(8)}); run chmod 600 on it`);
 }
 
-/** Only storage backend variables are allowed, so that the file cannot change restic's own behaviour. */
+/** Only these variables are allowed, so that the file cannot change restic's own behaviour. */
 const BACKEND_NAME = /^(?:AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE|RESTIC_REST)_[A-Z0-9_]+$/;
+const PROXY_NAME = /^(?:(?:https?|no)_proxy|(?:HTTPS?|NO)_PROXY)$/;
+const CERTIFICATE_NAME = /^(?:SSL_CERT_(?:FILE|DIR)|RESTIC_(?:CACERT|TLS_CLIENT_CERT))$/;
 
-export function readEnvironment(
-  path: string,
-  redactor: { add(value: string): void },
-): Readonly<Record<string, string>> {
+const isNetworkVariable = (name: string): boolean => PROXY_NAME.test(name) || CERTIFICATE_NAME.test(name);
+
+type Variables = Readonly<Record<string, string>>;
+
+/** Returns the controller's proxy and certificate variables, and the variables of the file, which take precedence. */
+export function readEnvironment(path: string | undefined, redactor: { add(value: string): void }): Variables {
+  const fromFile = path === undefined ? {} : readEnvironmentFile(path);
+  // restic prefers HTTPS_PROXY to https_proxy, so the file replaces both spellings.
+  const replaced = new Set(Object.keys(fromFile).map((name) => name.toUpperCase()));
+  const variables: Record<string, string> = { ...fromFile };
+  for (const [name, value] of Object.entries(process.env))
+    if (value && isNetworkVariable(name) && !replaced.has(name.toUpperCase())) variables[name] = value;
+  for (const [name, value] of Object.entries(variables)) {
+    const secret = isNetworkVariable(name) ? /^(?:\w+:\/\/)?[^:/@]*:(.+)@/.exec(value)?.[1] : value;
+    if (secret !== undefined) redactor.add(secret);
+  }
+  return variables;
+}
+
+function readEnvironmentFile(path: string): Variables {
   const description = 'the restic environment file';
   checkPrivateFile(path, description, MAX_ENVIRONMENT_BYTES);
   const values = parseDotenv(readFileSync(path, 'utf8'));
-  for (const [name, value] of Object.entries(values)) {
-    if (!BACKEND_NAME.test(name))
-      throw new Fault(
-        'REPOSITORY_REFUSED',
-        `${description} ${path} sets ${name}, which is not a storage backend variable`,
-        {
-          data: { path, name },
-        },
-      );
-    redactor.add(value);
-  }
-  return values;
+  const name = Object.keys(values).find((key) => !BACKEND_NAME.test(key) && !isNetworkVariable(key));
+  if (name === undefined) return values;
+  throw new Fault(
+    'REPOSITORY_REFUSED',
+    `${description} ${path} sets ${name}, which is not a storage backend, proxy or certificate variable`,
+    { data: { path, name } },
+  );
 }

@@ -48,10 +48,7 @@ export class ResticRepository implements BlobRepository {
   constructor(options: ResticRepositoryOptions) {
     this.#options = options;
     const { environmentFile, redactor } = options;
-    this.#restic = new Restic({
-      ...options,
-      ...(environmentFile === undefined ? {} : { environment: () => readEnvironment(environmentFile, redactor) }),
-    });
+    this.#restic = new Restic({ ...options, environment: () => readEnvironment(environmentFile, redactor) });
     this.#records = new CleanupRecords(options.directory);
   }
 

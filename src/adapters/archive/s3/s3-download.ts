@@ -4,7 +4,7 @@ import type { GetObjectCommandOutput } from '@aws-sdk/client-s3';
 import { Fault } from '../../../core/fault.ts';
 import { TransientError } from '../remote/retry.ts';
 import type { S3Connection } from './s3-connection.ts';
-import { hasS3Code, hasS3Status } from './s3-errors.ts';
+import { hasS3Code, hasS3Status, IN_COLD_STORAGE } from './s3-errors.ts';
 import { readS3Body, streamS3Body } from './s3-response.ts';
 
 const RANGE_NOT_SATISFIABLE = 416;
@@ -37,9 +37,17 @@ export function readS3ObjectSize(s3: S3Connection, key: string): Promise<number 
       return sizeBytes;
     } catch (error) {
       if (hasS3Status(error, RANGE_NOT_SATISFIABLE)) return 0;
+      if (hasS3Code(error, IN_COLD_STORAGE)) return await readColdObjectSize(s3, key, signal);
       throw error;
     }
   });
+}
+
+async function readColdObjectSize(s3: S3Connection, key: string, signal: AbortSignal): Promise<number> {
+  const summary = `cannot look up ${key}`;
+  const { ContentLength } = await s3.sendOnce(summary, (sdk) => new sdk.HeadObjectCommand(s3.locate(key)), signal);
+  if (ContentLength === undefined) throw s3.createFault(`the server did not report the size of ${key}`);
+  return ContentLength;
 }
 
 /** Throws TransientError if the server sends nothing for `idleMs`. Time spent in the consumer does not count. */

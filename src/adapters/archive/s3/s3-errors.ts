@@ -19,6 +19,9 @@ const NO_SPACE_CODES: ReadonlySet<string> = new Set([
   'InsufficientCapacity',
 ]);
 
+/** S3's answer to a GET of an object in Glacier, Deep Archive or an archive tier of Intelligent-Tiering. */
+export const IN_COLD_STORAGE = 'InvalidObjectState';
+
 export interface S3ResponseHead {
   readonly statusCode: number;
   readonly headers: Readonly<Record<string, string | undefined>>;
@@ -29,8 +32,8 @@ export class S3ResponseFault extends Fault {
   readonly status: number;
   readonly s3Code: string;
 
-  constructor(message: string, status: number, s3Code: string) {
-    super('ARCHIVE_FAILED', message);
+  constructor(message: string, status: number, s3Code: string, code: Fault['code'] = 'ARCHIVE_FAILED') {
+    super(code, message);
     this.status = status;
     this.s3Code = s3Code;
   }
@@ -41,6 +44,10 @@ export const hasS3Status = (error: unknown, status: number): boolean =>
 
 export const hasS3Code = (error: unknown, code: string): boolean =>
   error instanceof S3ResponseFault && error.s3Code === code;
+
+/** Whether the server does not support the request, or the credentials do not allow it. */
+export const isS3Refusal = (error: unknown): boolean =>
+  error instanceof S3ResponseFault || (error instanceof Fault && error.code === 'ARCHIVE_DENIED');
 
 /**
  * Classifies the error that the SDK threw for a response. That error is not kept as the cause, because S3 can echo the
@@ -58,6 +65,10 @@ export function mapS3ResponseError(error: unknown, response: S3ResponseHead, sum
   if (NO_SPACE_CODES.has(code) || status === 507) return new Fault('ARCHIVE_NO_SPACE', `${summary}: ${detail}`);
   // The SDK names its error InternalError when a copy or a multipart completion ends with an empty body.
   if (TRANSIENT_CODES.has(code || name) || TRANSIENT_STATUSES.has(status)) return new TransientError(detail);
+  if (code === IN_COLD_STORAGE) {
+    const problem = "the object is in cold storage, such as Glacier; restore it with the provider's tools first";
+    return new S3ResponseFault(`${summary}: ${problem}`, status, code, 'ARCHIVE_DENIED');
+  }
   if (status === 401 || status === 403 || status === 407) {
     const help = code === 'RequestTimeTooSkewed' ? "; check this host's clock" : '';
     return new Fault('ARCHIVE_DENIED', `${summary}: ${detail}${help}`);

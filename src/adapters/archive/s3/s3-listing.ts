@@ -2,7 +2,7 @@
 import type { ListMultipartUploadsCommandInput, ListObjectsV2CommandInput } from '@aws-sdk/client-s3';
 import type { RemoteObjectInfo } from '../remote/remote-objects.ts';
 import type { S3Connection } from './s3-connection.ts';
-import { S3ResponseFault } from './s3-errors.ts';
+import { isS3Refusal } from './s3-errors.ts';
 
 const MAX_PAGES = 100_000;
 
@@ -51,8 +51,8 @@ export async function* listStaleS3Uploads(
     const page = await s3
       .send('cannot list incomplete uploads', (sdk) => new sdk.ListMultipartUploadsCommand(input))
       .catch((error: unknown) => {
-        // Some servers cannot list uploads. A lifecycle rule of the bucket has to remove them there.
-        if (error instanceof S3ResponseFault) return null;
+        // Some servers cannot list uploads, and it is a separate right. A lifecycle rule has to remove them then.
+        if (isS3Refusal(error)) return null;
         throw error;
       });
     if (page === null || page.serverMs === null) return;

@@ -53,16 +53,16 @@ export class MultipartUpload {
     this.#recordPart(CopyPartResult?.ETag, sizeBytes);
   }
 
-  /** Makes the object visible and returns its size. */
-  async complete(): Promise<number> {
+  /** Makes the object visible. */
+  async complete(): Promise<S3Segment> {
     const input = { ...this.#target, MultipartUpload: { Parts: this.#parts } };
     const summary = `cannot complete the upload of ${this.#key}`;
     // If a response is lost, the retry finds no upload. The size check shows whether the first attempt succeeded.
-    await this.#s3
+    const completed = await this.#s3
       .send(summary, (sdk) => new sdk.CompleteMultipartUploadCommand(input), { signal: this.#signal })
       .catch(ignoreNoSuchUpload);
     await assertStoredSize(this.#s3, this.#key, this.#sizeBytes);
-    return this.#sizeBytes;
+    return { key: this.#key, sizeBytes: this.#sizeBytes, versionId: completed?.VersionId };
   }
 
   /** Ignores the abort signal, because it also cleans up after a cancellation. */
@@ -87,6 +87,8 @@ export class MultipartUpload {
 export interface S3Segment {
   readonly key: string;
   readonly sizeBytes: number;
+  /** Set if the bucket keeps versions. */
+  readonly versionId: string | undefined;
 }
 
 /**
@@ -127,6 +129,6 @@ async function assertStoredSize(s3: S3Connection, key: string, sizeBytes: number
     throw s3.createFault(`cannot write ${key}: the server stored ${storedBytes ?? 0} of ${sizeBytes} bytes`);
 }
 
-function ignoreNoSuchUpload(error: unknown): void {
+function ignoreNoSuchUpload(error: unknown): undefined {
   if (!hasS3Code(error, 'NoSuchUpload')) throw error;
 }

@@ -6,9 +6,9 @@ import { DEFAULT_REMOTE_RETRY, type RemoteRetryPolicy } from '../remote/retry.ts
 import type { S3Config } from './s3-client.ts';
 import { S3Connection, withContentMd5 } from './s3-connection.ts';
 import { readS3Object, readS3ObjectSize, streamS3Object } from './s3-download.ts';
-import { hasS3Code, hasS3Status } from './s3-errors.ts';
+import { hasS3Code, hasS3Status, IN_COLD_STORAGE, isS3Refusal } from './s3-errors.ts';
 import { listS3Objects, listStaleS3Uploads } from './s3-listing.ts';
-import { MultipartUpload } from './s3-multipart.ts';
+import { MultipartUpload, type S3Segment } from './s3-multipart.ts';
 import { S3Upload } from './s3-upload.ts';
 
 const MIB = 1024 * 1024;
@@ -93,7 +93,7 @@ export class S3Objects implements RemoteObjects {
       copyPartBytes: this.#options.copyPartBytes ?? COPY_PART_BYTES,
       segmentBytes: this.#options.segmentBytes ?? SEGMENT_BYTES,
       putSmallBlob: (key, bytes) => this.#putSmallBlob(key, bytes, signal),
-      remove: (key) => this.remove(key),
+      removeSegment: (segment) => this.#removeSegment(segment),
     });
   }
 
@@ -110,7 +110,7 @@ export class S3Objects implements RemoteObjects {
 
   async abortStaleUploads(olderThanMs: number): Promise<void> {
     for await (const { key, uploadId } of listStaleS3Uploads(this.#s3, olderThanMs))
-      await new MultipartUpload(this.#s3, key, uploadId).abort();
+      await new MultipartUpload(this.#s3, key, uploadId).abort().catch(ignoreRefusal);
   }
 
   async freeBytes(): Promise<number | null> {
@@ -121,10 +121,21 @@ export class S3Objects implements RemoteObjects {
     return this.#s3.close();
   }
 
-  /** Overwrites an existing blob only if it is damaged. */
+  /** A bucket with versions keeps a deleted object, unless the request names its version. That is a separate right. */
+  async #removeSegment({ key, versionId }: S3Segment): Promise<void> {
+    if (versionId !== undefined) {
+      const input = { ...this.#s3.locate(key), VersionId: versionId };
+      await this.#s3.send(`cannot remove ${key}`, (sdk) => new sdk.DeleteObjectCommand(input)).catch(ignoreRefusal);
+    }
+    await this.remove(key);
+  }
+
+  /** Overwrites an existing blob only if it is damaged, or if cold storage keeps it from being checked. */
   async #putSmallBlob(key: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     if (await this.create(key, bytes, signal)) return;
-    const existing = await this.read(key, bytes.length).catch(ignoreCodes('ARCHIVE_DAMAGED'));
+    const existing = await this.read(key, bytes.length).catch((error: unknown) =>
+      hasS3Code(error, IN_COLD_STORAGE) ? null : ignoreCodes('ARCHIVE_DAMAGED')(error),
+    );
     if (existing === null || Buffer.compare(existing, bytes) !== 0) await this.#put(key, bytes, signal);
   }
 
@@ -138,4 +149,8 @@ export class S3Objects implements RemoteObjects {
     const options = { signal, bodyBytes: bytes.length };
     return this.#s3.send(`cannot write ${key}`, (sdk) => new sdk.PutObjectCommand(input), options);
   }
+}
+
+function ignoreRefusal(error: unknown): void {
+  if (!isS3Refusal(error)) throw error;
 }

@@ -18,7 +18,7 @@ interface S3UploadOptions {
   readonly signal: AbortSignal | undefined;
   /** Stores a blob that fits in one part, and therefore needs no multipart upload. */
   putSmallBlob(key: string, bytes: Uint8Array): Promise<void>;
-  remove(key: string): Promise<boolean>;
+  removeSegment(segment: S3Segment): Promise<void>;
 }
 
 export class S3Upload implements Upload {
@@ -70,7 +70,7 @@ export class S3Upload implements Upload {
   }
 
   async #removeSegments(): Promise<void> {
-    for (const { key } of this.#segments.splice(0)) await this.#options.remove(key);
+    for (const segment of this.#segments.splice(0)) await this.#options.removeSegment(segment);
   }
 
   get #segmentKey(): string {
@@ -80,8 +80,8 @@ export class S3Upload implements Upload {
 
   async #completeMultipart(): Promise<void> {
     await this.#sending;
-    await this.#multipart?.complete();
-    if (this.#options.target === null) this.#segments.push({ key: this.#segmentKey, sizeBytes: this.#sentBytes });
+    const completed = await this.#multipart?.complete();
+    if (completed && this.#options.target === null) this.#segments.push(completed);
     this.#multipart = null;
     this.#sentBytes = 0;
   }

@@ -192,6 +192,13 @@ export class SftpConnection {
       };
       client.on('error', fail);
       client.on('close', () => fail(new Error('the connection was closed by the server')));
+      // Some servers, such as FreeBSD's, ask for the password only this way. A later question is for something else,
+      // such as a one-time code or a new password.
+      let password = login.password ?? '';
+      client.on('keyboard-interactive', (_name, _instructions, _language, prompts, finish) => {
+        finish(prompts.map(({ echo }) => (echo ? '' : password)));
+        if (prompts.some(({ echo }) => !echo)) password = '';
+      });
       client.on('ready', () => {
         // Requests are small and wait for their response, so Nagle's algorithm would only delay them.
         client.setNoDelay(true);
@@ -211,6 +218,7 @@ export class SftpConnection {
         port,
         username,
         ...login,
+        tryKeyboard: login.password !== undefined,
         readyTimeout: this.#deadlineMs,
         keepaliveInterval: KEEPALIVE_MS,
         keepaliveCountMax: 4,

@@ -74,6 +74,8 @@ export class S3Double {
   readonly uploads = new Map<string, OpenUpload>();
   conditions: 'known' | 'refused' | 'ignored' = 'known';
   pageSize = 1000;
+  /** If set, the bucket keeps versions, and this maps each completed upload's version to its key. */
+  versions: Map<string, string> | null = null;
   behave: (call: S3Call) => S3Behaviour = () => null;
   #server: Server | null = null;
   #folder = '';
@@ -189,7 +191,11 @@ export class S3Double {
         if (key === '' && url.searchParams.has('uploads')) return respond(200, this.#listUploads(url));
         if (key === '') return respond(200, this.#list(url));
         return this.#get(call, behaviour, outgoing, sendError);
+      case 'HEAD':
+        if (!this.objects.has(key)) return respond(404);
+        return respond(200, '', { 'content-length': String(this.objects.get(key)!.sizeBytes) });
       case 'DELETE':
+        this.versions?.delete(url.searchParams.get('versionId') ?? '');
         if (uploadId !== null) this.uploads.delete(uploadId);
         else this.objects.delete(key);
         return respond(204);
@@ -320,7 +326,7 @@ export class S3Double {
     uploadId: string,
     upload: OpenUpload,
     xml: string,
-    respond: (status: number, xml: string) => Promise<void>,
+    respond: (status: number, xml: string, headers: Record<string, string>) => Promise<void>,
     sendError: (status: number, code: string) => void,
   ): Promise<void> {
     const parts = xml.match(/<Part>.*?<\/Part>/g) ?? [];
@@ -342,7 +348,8 @@ export class S3Double {
       atMs: Date.now(),
     });
     this.uploads.delete(uploadId);
-    await respond(200, '<CompleteMultipartUploadResult/>');
+    this.versions?.set(uploadId, upload.key);
+    await respond(200, '<CompleteMultipartUploadResult/>', this.versions ? { 'x-amz-version-id': uploadId } : {});
   }
 
   #list(url: URL): string {

@@ -40,6 +40,9 @@ export class SftpDouble {
   behave: (call: SftpCall) => SftpBehaviour = () => null;
   /** If false, the server never responds to a request for the SFTP subsystem. */
   offersSftp = true;
+  /** If set, a password is accepted only as the first answer to these keyboard-interactive questions. */
+  questions: readonly string[] | null = null;
+  readonly answers: string[] = [];
   connections = 0;
   readonly hostKey: Buffer;
   readonly clientKey: string;
@@ -60,6 +63,18 @@ export class SftpDouble {
       connection.on('close', () => this.#open.delete(connection));
       connection.on('authentication', (context) => {
         if (context.username !== USER) return context.reject();
+        if (this.questions && context.method !== 'keyboard-interactive')
+          return context.reject(['keyboard-interactive']);
+        if (this.questions && context.method === 'keyboard-interactive') {
+          const ask = ([prompt, ...rest]: readonly string[]): void => {
+            if (prompt === undefined) return void (this.answers[0] === PASSWORD ? context.accept() : context.reject());
+            context.prompt([{ prompt, echo: false }], (answers) => {
+              this.answers.push(...answers);
+              ask(rest);
+            });
+          };
+          return ask(this.questions);
+        }
         if (context.method === 'password' && sameText(context.password, PASSWORD)) return context.accept();
         if (context.method !== 'publickey') return context.reject(['publickey', 'password']);
         if (!context.key.data.equals(client.parsed.getPublicSSH())) return context.reject();

@@ -67,6 +67,17 @@ describe('the sftp store', () => {
     expect(await listTempFiles()).toEqual([]);
   });
 
+  it('gives its password to the first keyboard-interactive question only', async () => {
+    const list = (password: string) => {
+      const config = createSftpConfig(double, { login: async () => ({ password }) });
+      return fixture.keep(new RemoteStore({ objects: new SftpObjects({ config }) })).list();
+    };
+    double.questions = ['Password:', 'Verification code:'];
+    expect(await list(PASSWORD)).toEqual([]);
+    expect(double.answers.splice(0)).toEqual([PASSWORD, '']);
+    expect((await catchFault(list('wrong'))).code).toBe('ARCHIVE_DENIED');
+  });
+
   it('rejects an unknown host key and reports its fingerprint', async () => {
     const store = open({ hostKeys: async () => pinHostKey(`SHA256:${'A'.repeat(43)}`) });
     const fault = await catchFault(store.list());
