@@ -3,6 +3,7 @@
 import { createBackupAction } from '../operations/backup/backup.ts';
 import { OperationContext } from '../operations/context.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
+import { acceptArchiveStore } from './backups/accept.ts';
 import { listCoverage } from './backups/coverage.ts';
 import { backUpGroup, backUpStack } from './backups/create.ts';
 import { drillStack } from './backups/drill.ts';
@@ -145,6 +146,7 @@ export class App {
       replicas: expose(ctx, listReplicas),
       replicate: exposeDetailed(ctx, thenPublish(replicateArchives)),
       fetch: expose(ctx, thenPublish(fetchArchive, { force: true })),
+      accept: expose(ctx, thenPublish(acceptArchiveStore, { force: true })),
       export: expose(ctx, exportArchiveFile),
       import: expose(ctx, thenPublish(importArchiveFile, { force: true })),
     };

@@ -77,7 +77,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
     stateDir,
     options.archives ?? {},
     { secret: secrets.resolveSetting, identity: secrets.identity, env: process.env, redactor },
-    () => state.archive.trustedKeys.get() ?? [],
+    state,
   );
   const stopCleaningScratch = cleanScratchPeriodically(stateDir);
   return {

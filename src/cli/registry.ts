@@ -1,6 +1,7 @@
 // Lists every command, in the order in which the help shows them.
 
 import type { Command } from './command.ts';
+import { acceptStore } from './commands/backups/accept.ts';
 import * as backups from './commands/backups/backups.ts';
 import { coverage } from './commands/backups/coverage.ts';
 import * as backupsRemove from './commands/backups/remove.ts';
@@ -98,6 +99,7 @@ export const COMMANDS: readonly Command[] = [
   backupsTransfer.importArchive,
   replicas.replicate,
   replicas.fetchArchive,
+  acceptStore,
   request.restore,
   request.recover,
   request.clone,

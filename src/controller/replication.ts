@@ -3,7 +3,12 @@
 import { asFault } from '../core/fault.ts';
 import type { EventReason } from '../core/status/event.ts';
 import type { Log } from '../core/status/log-entry.ts';
-import { isReplicaBehind, listReplicaStatuses, replicateAndRecord } from '../operations/archive/replicate.ts';
+import {
+  canRepairMainStore,
+  isReplicaBehind,
+  listReplicaStatuses,
+  replicateAndRecord,
+} from '../operations/archive/replicate.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 
 /** How often the controller checks whether a replica lacks an archive. */
@@ -37,7 +42,9 @@ export class Replication {
         const replica = replicas.find((candidate) => candidate.name === status.name);
         const isDue =
           status.failing === null
-            ? isReplicaBehind(status, listed) || nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
+            ? isReplicaBehind(status, listed) ||
+              canRepairMainStore(deps.state, status, listed) ||
+              nowMs - (status.lastMs ?? 0) > FULL_CHECK_MS
             : status.failing.nextMs <= nowMs;
         if (replica && isDue && !signal.aborted) await this.#replicate(replica);
       }

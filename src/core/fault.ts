@@ -276,6 +276,10 @@ export const FAULTS = {
     retry: 'retry',
     help: "check the archive store's address and the network; its archives are not treated as missing",
   },
+  ARCHIVE_STORE_GONE: {
+    retry: 'retry',
+    help: 'mount the disk of the store, or check its bucket or folder; nothing was written there. If its archives are lost for good, run `windlass backups accept`, with `--store NAME` for a replica',
+  },
   ARCHIVE_DENIED: {
     retry: 'manual',
     help: "correct the store's location, credentials, host key or certificate in windlass.yaml",

@@ -103,3 +103,12 @@ export interface ArchiveStore {
   /** Releases all blobs of this writer that no manifest references. The store remains usable. */
   close(): Promise<void>;
 }
+
+/** What the controller's state records about one store. */
+export interface StoreMemory {
+  /** Lists some archives that the store held when it was last seen, newest first. Empty for a new store. */
+  listArchives(): readonly string[];
+  putArchives(ids: readonly string[]): void;
+  isBlobDamaged(digest: string): boolean;
+  markBlob(digest: string, isDamaged: boolean): void;
+}

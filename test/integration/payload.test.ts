@@ -411,6 +411,21 @@ describe('payloads on the real engine', () => {
     expect((await read(payloads(), `${P}-a`, ['null'])).facts.notCaptured).toEqual([]);
   });
 
+  it('fails on a path that is too long to restore', async () => {
+    const path = createFilledVolume(`${P}-a`);
+    const script = 'mkdir deep; for i in $(seq 22); do mkdir outer; mv deep outer/$0; mv outer deep; done';
+    execFileSync('sh', ['-c', script, 'x'.repeat(200)], { cwd: path });
+    try {
+      expect(await catchFault(read(payloads(), `${P}-a`))).toMatchObject({
+        code: 'PAYLOAD_FAILED',
+        data: { path: expect.stringMatching(/^\.\/deep\//) },
+      });
+      await read(payloads(), `${P}-a`, ['deep']);
+    } finally {
+      execFileSync('rm', ['-rf', join(path, 'deep')]);
+    }
+  });
+
   it('reports a helper image that is missing or has no GNU tar', async () => {
     createFilledVolume(`${P}-a`);
     const without = payloads('helper-container', { helperImage: 'windlass-test/busybox:1' });

@@ -240,6 +240,27 @@ describe('invalid setups and damaged data', { timeout: TIMEOUT_MS }, () => {
     expect(await catchFaultText(readAll(open().read(elsewhere, blob)))).toMatch(/^ARCHIVE_MISSING .*repository e{64}/);
   });
 
+  it.each([
+    [
+      'list',
+      'Fatal: unable to open repository at sftp:nas:/r: unable to start the sftp session, error: unexpected EOF',
+    ],
+    ['dump', 'Load(<data/0a>) failed: connection reset by peer: unexpected EOF'],
+  ])('does not take an outage during `restic %s` for damage', async (command, message) => {
+    setUp();
+    const script = `case $1 in
+      version) echo "restic 0.18.0 compiled" ;;
+      cat) [ ${command} = dump ] && echo '{"tree":"${'c'.repeat(64)}"}' ;;
+      *) echo '${message}' >&2; exit 1 ;;
+    esac`;
+    const place: ResticLocation = { repository: 'a'.repeat(64), snapshot: 'b'.repeat(64), tree: 'c'.repeat(64) };
+    const reading = open({ program: fakeRestic(world.dir, script) }).read(place, {
+      digest: 'd'.repeat(64),
+      sizeBytes: 1,
+    });
+    expect(await catchFaultText(readAll(reading))).toMatch(/^ARCHIVE_UNREACHABLE/);
+  });
+
   it('rejects a snapshot whose tree, digest or size differs from the manifest', async () => {
     setUp();
     const first = await put(open(), Buffer.from('one'));

@@ -79,6 +79,10 @@ const KEYS = {
     replicaFailures: 'replica-failing/',
     retention: 'retention/',
     replicaCopies: 'replica-has/',
+    copyDamagedAtMs: 'replica-damaged/',
+    resticDamagedAtMs: 'restic-damaged/',
+    storeArchives: 'store-held/',
+    damagedBlobs: 'blob-damaged/',
   },
   request: {
     intents: 'request-intent/',

@@ -168,10 +168,19 @@ export async function verifyArchive(
   return { id, blobs: blobs.size, sizeBytes, wrong: problems };
 }
 
-export const classifyReadError = (error: unknown): VerificationProblem['what'] => {
+/** These faults mean that an object was read and its content is wrong, so a retry cannot help. */
+const CONTENT_FAULTS: ReadonlySet<string> = new Set([
+  'ARCHIVE_DAMAGED',
+  'ARCHIVE_INVALID',
+  'ARCHIVE_HOSTILE',
+  'ARCHIVE_TOO_NEW',
+]);
+export const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
+
+/** Rethrows connection and permission errors, which reveal nothing about the stored content. */
+export function classifyReadError(error: unknown): VerificationProblem['what'] {
   const fault = asFault(error, 'ARCHIVE_FAILED');
   if (fault.code === 'ARCHIVE_MISSING') return 'missing';
-  // For a restore, an unreadable blob is as bad as a corrupted one. Only cancellation is not damage.
-  if (fault.code === 'CANCELLED') throw fault;
-  return 'damaged';
-};
+  if (isContentFault(fault)) return 'damaged';
+  throw fault;
+}

@@ -20,7 +20,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
 
   async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     let { read, step } = await openBlob(store, digest, signal).catch((primaryError: unknown) => {
-      if (!isMissing(primaryError)) throw primaryError;
+      if (!isAbsent(primaryError)) throw primaryError;
       return tryReplicas(primaryError, (replica) => openBlob(replica, digest, signal));
     });
     try {
@@ -36,7 +36,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
     try {
       primary = await store.verify(id, signal);
     } catch (primaryError) {
-      if (!isMissing(primaryError)) throw primaryError;
+      if (!isAbsent(primaryError)) throw primaryError;
       return await tryReplicas(primaryError, (replica) => replica.verify(id, signal));
     }
     const problems: ArchiveIntegrity['wrong'][number][] = [];
@@ -71,7 +71,7 @@ export function withReplicas(store: ArchiveStore, replicas: readonly Replica[]):
       try {
         return await store.manifest(id);
       } catch (primaryError) {
-        if (!isMissing(primaryError)) throw primaryError;
+        if (!isAbsent(primaryError)) throw primaryError;
         return await tryReplicas(primaryError, (replica) => replica.manifest(id));
       }
     },
@@ -98,3 +98,6 @@ async function openBlob(store: ArchiveStore, digest: string, signal: AbortSignal
 
 const isDamaged = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_DAMAGED';
 const isMissing = (error: unknown): boolean => error instanceof Fault && error.code === 'ARCHIVE_MISSING';
+/** The replicas are there for the day when the main store is gone. */
+const isAbsent = (error: unknown): boolean =>
+  isMissing(error) || (error instanceof Fault && error.code === 'ARCHIVE_STORE_GONE');

@@ -176,6 +176,7 @@ const isMissingOrDamaged = (error: unknown): boolean => isMissing(error) || isDa
 
 /** Rethrows connection and permission errors, because the manifest may be readable on a later attempt. */
 function ignoreUnreadable(error: unknown): null {
-  if (error instanceof Fault && error.code !== 'ARCHIVE_UNREACHABLE' && error.code !== 'ARCHIVE_DENIED') return null;
+  const outages: readonly string[] = ['ARCHIVE_UNREACHABLE', 'ARCHIVE_DENIED', 'ARCHIVE_STORE_GONE'];
+  if (error instanceof Fault && !outages.includes(error.code)) return null;
   throw error;
 }

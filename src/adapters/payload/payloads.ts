@@ -33,7 +33,7 @@ import { openRemoteDataHost } from './remote-data-host.ts';
 import { fingerprintFolder } from './staging/fingerprint-folder.ts';
 import { FolderStager, measureFolder, STAGING_LIMITS } from './staging/stage-folder.ts';
 import { STALL_TIMEOUT_MS, withStallTimeout } from './stall-timeout.ts';
-import { assertRestorable, TarMeter } from './tar-validation.ts';
+import { createBackupValidator, TarMeter } from './tar-validation.ts';
 import { openEngineApiTransport } from './transports/engine-api.ts';
 import { openHelperContainerTransport } from './transports/helper-container.ts';
 import { openHostPathTransport } from './transports/host-path.ts';
@@ -267,7 +267,7 @@ export function openPayloads(options: PayloadsOptions): Payloads {
       try {
         if (signal.aborted) throw toAbortFault(signal);
         const state = { transport: null as PayloadTransport | null, notCaptured: [] as string[] };
-        const meter = new TarMeter({ onEntry: (entry) => assertRestorable(entry, source) });
+        const meter = new TarMeter({ onEntry: createBackupValidator(source) });
         const tar = meter.through(openTar(source, readOptions, state), readOptions.onProgress);
         yield* readOptions.plain ? tar : compressZstd(tar);
         if (signal.aborted) throw toAbortFault(signal);

@@ -64,12 +64,16 @@ export function createEntryValidator(): (entry: TarEntry) => void {
 }
 
 /** Fails the backup on an entry that a restore would reject, instead of producing an unusable archive. */
-export function assertRestorable({ path, type }: TarEntry, source: PayloadSource): void {
-  if (type !== 'character-device' && type !== 'block-device') return;
+export function createBackupValidator(source: PayloadSource): (entry: TarEntry) => void {
+  const check = new EntryValidator(ENTRY_LIMITS);
   const sourceName = source.kind === 'volume' ? `the volume ${source.name}` : source.path;
-  throw new Fault(
-    'PAYLOAD_FAILED',
-    `cannot back up ${sourceName}: ${path} is a device node, which cannot be restored; add it to \`backup.exclude\` of the stack`,
-    { data: { path } },
-  );
+  return (entry) => {
+    const violation = check.addAlone(entry);
+    if (violation === null) return;
+    throw new Fault(
+      'PAYLOAD_FAILED',
+      `cannot back up ${sourceName}: ${violation.summary}, which cannot be restored; add it to \`backup.exclude\` of the stack`,
+      { data: { path: violation.path } },
+    );
+  };
 }

@@ -13,6 +13,7 @@ import {
   getField,
   mapProcessError,
   NO_SPACE_PATTERN,
+  OUTAGE_PATTERN,
   readOutput,
   resticCancelledFault,
 } from './output.ts';
@@ -233,6 +234,12 @@ export class Restic {
       const { exitCode } = await this.#withStallTimeout(child, child.exited, 'did not exit');
       hasExited = true;
       if (signal?.aborted) throw resticCancelledFault(signal);
+      // A backend that vanished during the read gives the same messages as lost data, so it must still answer.
+      if (exitCode !== 0)
+        this.#assertSuccess(
+          await this.#run(['cat', 'config', '--no-lock'], signal),
+          'cannot open the restic repository',
+        );
       this.#assertSuccess({ exitCode, stdout: '', stderr: child.stderr() }, `cannot read restic snapshot ${snapshot}`);
     } finally {
       if (!hasExited) await child.kill();
@@ -378,9 +385,11 @@ export class Restic {
     if (exitCode === EXIT_LOCKED) throw new Fault('REPOSITORY_LOCKED', `${summary}: ${detail}`, { data });
     const code = NO_SPACE_PATTERN.test(stderr)
       ? 'ARCHIVE_NO_SPACE'
-      : DAMAGED_PATTERN.test(stderr)
-        ? 'ARCHIVE_DAMAGED'
-        : 'ARCHIVE_FAILED';
+      : !DAMAGED_PATTERN.test(stderr)
+        ? 'ARCHIVE_FAILED'
+        : OUTAGE_PATTERN.test(stderr)
+          ? 'ARCHIVE_UNREACHABLE'
+          : 'ARCHIVE_DAMAGED';
     throw new Fault(code, `${summary}: ${detail}`, { data });
   }
 }

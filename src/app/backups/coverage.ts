@@ -7,6 +7,7 @@ import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
 import { listMountCoverage } from '../../operations/backup/capture/plan-capture.ts';
 import type { OperationContext } from '../../operations/context.ts';
+import { isInInventory, listInventory } from '../../state/inventory.ts';
 import { isTemporaryStack } from '../../state/synthetic-commits.ts';
 import type { Call } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
@@ -24,12 +25,12 @@ export async function listCoverage(
   { stack: only }: { readonly stack?: string | undefined },
   { signal }: Call,
 ): Promise<readonly StackCoverage[]> {
-  const { store, state } = ctx.deps;
+  const { state } = ctx.deps;
   if (only !== undefined) {
     await requireStack(ctx, only);
-    if (store.applied(only) === null) throw stackNotDeployedFault(only);
+    if (!isInInventory(ctx.deps, only)) throw stackNotDeployedFault(only);
   }
-  const deployed = store.allApplied().filter((applied) => !isTemporaryStack(state, applied));
+  const deployed = listInventory(ctx.deps).filter((applied) => !isTemporaryStack(state, applied));
   const results: StackCoverage[] = [];
   /** Each attempt to reach a node may take a whole timeout, so there is only one. */
   const outages = new Map<string, Fault>();

@@ -1,4 +1,5 @@
 // Copies archives to and from the replica stores.
+
 import type { Fault } from '../../core/fault.ts';
 import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { ArchiveCopyResult } from '../../operations/archive/copy-archive.ts';
@@ -12,6 +13,7 @@ import {
 } from '../../operations/archive/replicate.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { Call, Detailed } from '../call.ts';
+import { acceptDefaultStore } from './accept.ts';
 
 export interface ReplicaRun {
   readonly name: string;
@@ -72,9 +74,14 @@ export interface FetchResult extends ArchiveCopyResult {
 }
 
 /** Copies an archive from a replica into the main store. */
-export async function fetchArchive(ctx: OperationContext, input: FetchInput, { signal }: Call): Promise<FetchResult> {
+export async function fetchArchive(
+  ctx: OperationContext,
+  input: FetchInput,
+  { signal, note }: Call,
+): Promise<FetchResult> {
   const id = await new ArchiveCatalog(ctx.deps, input.from).find(input.id);
   const replica = requireReplica(ctx.deps, input.from);
+  await acceptDefaultStore(ctx, note);
   const copied = await new ArchiveCatalog(ctx.deps).withTrustedKey(input.trustKey, (extraKeys) =>
     fetchFromReplica(ctx.deps, replica, id, signal, extraKeys),
   );

@@ -4,6 +4,7 @@ import { ArchiveCatalog } from '../../operations/archive/catalog.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { Call } from '../call.ts';
+import { acceptDefaultStore } from './accept.ts';
 
 export interface ArchiveExportInput {
   readonly id: string;
@@ -35,10 +36,11 @@ export async function exportArchiveFile(
   return { id, path, sizeBytes, signedBy };
 }
 
-export function importArchiveFile(
+export async function importArchiveFile(
   ctx: OperationContext,
   { path, trustKey }: ArchiveImportInput,
-  { signal }: Call,
+  { signal, note }: Call,
 ): Promise<ArchiveImportResult> {
+  await acceptDefaultStore(ctx, note);
   return new ArchiveCatalog(ctx.deps).importFrom(path, trustKey, signal);
 }

@@ -16,7 +16,7 @@ export const ARCHIVE_FORMAT = 'windlass-archive';
 export const GROUP_FORMAT = 'windlass-group';
 /**
  * The newest readable version. Version 2 adds restic payloads, 3 adds `requestedPorts`, 4 adds `mounts` and more kinds
- * of payload, 5 adds packed files, and 6 adds `contentBytes`.
+ * of payload, 5 adds packed files, and 6 adds `contentBytes` and `killed`.
  */
 export const MANIFEST_VERSION = 6;
 /** Real manifests stay far below this limit, because file contents are stored as separate blobs. */
@@ -67,6 +67,7 @@ const Payload = Type.Object(
     live: Type.Optional(
       Type.Object({ services: Type.Array(Service, { maxItems: 10_000 }), changedFiles: Count }, strict),
     ),
+    killed: Type.Optional(Type.Array(Service, { maxItems: 10_000 })),
     format: oneOf(['tar+zstd', 'raw+zstd', 'tar']),
     plainDigest: Digest,
     plainBytes: Bytes,

@@ -37,3 +37,11 @@ export const describeLiveData = ({ payloads }: Pick<Manifest, 'payloads'>): read
       ? `${kind} ${name} may hold files from different moments, because ${live.services.join(', ')} kept running`
       : [],
   );
+
+/** Describes the data whose writers did not stop cleanly. */
+export const describeKilledWriters = ({ payloads }: Pick<Manifest, 'payloads'>): readonly string[] =>
+  payloads.flatMap(({ kind, name, killed }) =>
+    killed
+      ? `${kind} ${name} is as after a crash, because ${killed.join(', ')} did not stop cleanly and ${killed.length === 1 ? 'was' : 'were'} killed`
+      : [],
+  );

@@ -23,6 +23,8 @@ export interface PayloadRecord {
   readonly exclude?: readonly string[];
   /** Set if writers kept running during the read: the stack's services, or other containers by their names. */
   readonly live?: { readonly services: readonly string[]; readonly changedFiles: number };
+  /** The services that can write to the data and were killed or crashed instead of stopping. */
+  readonly killed?: readonly string[];
   /** The blob's format. `tar` is uncompressed. */
   readonly format: 'tar+zstd' | 'raw+zstd' | 'tar';
   /** The SHA-256 of the uncompressed tar stream, in hex. */

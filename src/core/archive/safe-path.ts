@@ -2,7 +2,8 @@
 
 export type UnsafePathReason = 'empty' | 'nul' | 'absolute' | 'parent' | 'too-long';
 
-const MAX_PATH_BYTES = 4_096;
+/** The kernel's limit of 4,096 includes the closing NUL. */
+const MAX_PATH_BYTES = 4_095;
 const MAX_NAME_BYTES = 255;
 
 /** Drops `.` segments and extra slashes, which have no meaning in a tar stream. */
@@ -19,7 +20,8 @@ export function checkArchivePath(path: string): UnsafePathReason | null {
   const parts = path.split('/').filter((part) => part !== '' && part !== '.');
   if (parts.includes('..')) return 'parent';
   if (parts.length === 0) return 'empty';
-  if (countBytes(path) > MAX_PATH_BYTES || parts.some((part) => countBytes(part) > MAX_NAME_BYTES)) return 'too-long';
+  if (countBytes(path.replace(/\/$/, '')) > MAX_PATH_BYTES || parts.some((part) => countBytes(part) > MAX_NAME_BYTES))
+    return 'too-long';
   return null;
 }
 

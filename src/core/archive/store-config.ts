@@ -173,3 +173,10 @@ function parseUrl(text: string, protocols: readonly string[], allowUsername = fa
   const isPlain = url.password === '' && url.search === '' && url.hash === '' && (allowUsername || url.username === '');
   return isPlain && protocols.includes(url.protocol) ? url : null;
 }
+
+/** Identifies a remote store whatever its credentials. The state records stores by this text, so it must not change. */
+export function formatRemoteLocation(place: S3StoreLocation | SftpStoreLocation): string {
+  if (place.kind === 'sftp')
+    return `sftp://${place.username}@${place.host}:${place.port}/${place.path.startsWith('/') ? place.path.slice(1) : `~/${place.path}`}`;
+  return `${place.endpoint?.replace(/\/+$/, '') ?? 's3:/'}/${place.bucket}/${place.prefix}`;
+}

@@ -79,13 +79,15 @@ export class EntryValidator {
 
   /** Returns null if the entry is safe to extract. The caller must stop at the first error. */
   add(entry: ArchiveEntry): EntryError | null {
-    const code = this.#findError(entry);
-    if (code === null) return null;
-    const path = formatPath(entry.path);
-    return { code, path, summary: `${path} ${ENTRY_CODES[code]}` };
+    return describeError(entry, this.#checkEntry(entry) ?? this.#checkPlace(entry));
   }
 
-  #findError(entry: ArchiveEntry): EntryCode | null {
+  /** Leaves out the checks against earlier entries, which tar's own output passes, and so needs no memory. */
+  addAlone(entry: ArchiveEntry): EntryError | null {
+    return describeError(entry, this.#checkEntry(entry));
+  }
+
+  #checkEntry(entry: ArchiveEntry): EntryCode | null {
     const { path, type, size, linkTarget: target } = entry;
     if (++this.#count > this.#limits.maxEntries) return 'ENTRIES_TOO_MANY';
     if (!Number.isSafeInteger(size) || size < 0) return 'ENTRY_SIZE_INVALID';
@@ -98,7 +100,11 @@ export class EntryValidator {
     if (kind === undefined) return 'ENTRY_TYPE_UNKNOWN';
     const isRoot = kind === 'directory' && /^\.(\/+\.?)*$/.test(path);
     const pathError = isRoot ? null : checkArchivePath(path);
-    if (pathError !== null) return PATH_ERROR_CODES[pathError];
+    return pathError === null ? null : PATH_ERROR_CODES[pathError];
+  }
+
+  #checkPlace({ path, type, linkTarget: target }: ArchiveEntry): EntryCode | null {
+    const kind = type as ExtractableType;
     const normalized = normalizeArchivePath(path);
     if (this.#explicitPaths.has(normalized)) return 'ENTRY_DUPLICATE';
     const parentError = this.#checkParents(normalized);
@@ -146,6 +152,12 @@ export class EntryValidator {
     // Any target is safe: no entry may lie below a link, and links often resolve only inside a container.
     return null;
   }
+}
+
+function describeError(entry: ArchiveEntry, code: EntryCode | null): EntryError | null {
+  if (code === null) return null;
+  const path = formatPath(entry.path);
+  return { code, path, summary: `${path} ${ENTRY_CODES[code]}` };
 }
 
 // Escape control characters so that an entry name cannot inject terminal sequences.

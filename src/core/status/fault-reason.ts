@@ -90,6 +90,7 @@ export const FAULT_REASONS = {
   ARCHIVE_TOO_NEW: 'Failed',
   ARCHIVE_IN_USE: 'Failed',
   ARCHIVE_UNREACHABLE: 'Failed',
+  ARCHIVE_STORE_GONE: 'Failed',
   ARCHIVE_DENIED: 'Failed',
   ARCHIVE_KEY_WRONG: 'Failed',
   ARCHIVE_FAILED: 'Failed',

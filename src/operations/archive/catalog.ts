@@ -8,7 +8,7 @@ import {
   type RetentionDecision,
   type RetentionInput,
 } from '../../core/archive/retention.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, ignoreCodes } from '../../core/fault.ts';
 import { listRequestArchives } from '../../core/spec/kinds/request.ts';
 import { FLEET } from '../../core/state/stack-id.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
@@ -22,7 +22,7 @@ import { getBackupSettings } from './backup-settings.ts';
 import { withPackedFilesListed } from './packed-files.ts';
 import { recordRetention } from './record-retention.ts';
 import { listReplicaStatuses, requireReplica } from './replicate.ts';
-import { clearVerification, markAffectedArchives, markVerified } from './verification-records.ts';
+import { clearDamage, clearVerification, findDamage, verifyAndRecord } from './verification-records.ts';
 
 /** How many history entries are searched to find the stack of an unreadable archive. */
 const MAX_RUNS = 10_000;
@@ -37,7 +37,7 @@ export interface ListedArchive {
   readonly readAtMs: number | null;
   /** When the archive last passed a drill, or null if it never has. */
   readonly verifiedAtMs: number | null;
-  /** When the archive was found damaged, or null if it is not marked as damaged. This is not tracked for replicas. */
+  /** When the archive was found damaged in this store, or null if it is not marked as damaged. */
   readonly damagedAtMs: number | null;
   /** How long the backup took, or null if that was not recorded. */
   readonly durationMs: number | null;
@@ -96,7 +96,7 @@ export class ArchiveCatalog {
         ...(isPartial(listed) ? { partial: true as const } : {}),
         // An earlier version recorded the drill of a partial archive as passed.
         verifiedAtMs: isPartial(listed) ? null : this.#deps.state.archive.drilledAtMs.get(listed.id),
-        damagedAtMs: this.#isReplica ? null : this.#deps.state.archive.damagedAtMs.get(listed.id),
+        damagedAtMs: findDamage(this.#deps.state, listed.id, this.#replica),
         durationMs: this.#deps.state.archive.backupDurationMs.get(listed.id),
         replicas: replicas.filter((replica) => replica.has.has(listed.id)).map((replica) => replica.name),
         wasOf: listed.kind === 'damaged' ? findStack(listed.id) : null,
@@ -121,15 +121,20 @@ export class ArchiveCatalog {
   async find(prefix: string): Promise<string> {
     if (!/^[0-9a-f]{8,64}$/.test(prefix))
       throw new Fault('USAGE', `invalid archive ID ${prefix}: expected at least 8 hex digits`);
-    let found = (await this.#archiveStore.list()).filter((entry) => entry.id.startsWith(prefix));
+    const listing = this.#archiveStore.list();
+    let found = ((await listing.catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []).filter(({ id }) =>
+      id.startsWith(prefix),
+    );
     // The archive may exist only in a replica.
     for (const { store } of this.#isReplica ? [] : (this.#archives.replicas ?? []))
       if (found.length === 0) found = (await store.list()).filter((entry) => entry.id.startsWith(prefix));
     if (found.length > 1)
       throw new Fault('USAGE', `archive ID ${prefix} matches ${found.length} archives; use more digits`);
     const [entry] = found;
-    if (!entry) throw new Fault('ARCHIVE_MISSING', `archive ${prefix} not found`);
-    return entry.id;
+    if (entry) return entry.id;
+    // A store that is gone may have had it.
+    await listing;
+    throw new Fault('ARCHIVE_MISSING', `archive ${prefix} not found`);
   }
 
   /** Returns the manifest and its signing key. Throws ARCHIVE_UNTRUSTED if that key is not trusted. */
@@ -151,14 +156,14 @@ export class ArchiveCatalog {
   /** Checks every digest and records the result. Throws if it cannot find out which archives share a damaged blob. */
   async verify(id: string, signal: AbortSignal): Promise<ArchiveIntegrity> {
     await this.show(id);
-    const verification = await this.#archiveStore.verify(id, signal);
-    // The stored result describes the primary copy only.
-    if (this.#isReplica) return verification;
+    const verification = await verifyAndRecord(this.#deps, this.#archiveStore, id, signal, this.#replica);
+    if (verification.wrong.length > 0) return verification;
     const { state, clock } = this.#deps;
-    if (verification.wrong.length === 0)
-      for (const verifiedId of [id, ...(await this.#listGroupMembers(id))])
-        markVerified(state, verifiedId, clock.nowMs());
-    else await markAffectedArchives(state, this.#archiveStore, id, verification.wrong, clock.nowMs());
+    for (const verifiedId of [id, ...(await this.#listGroupMembers(id))]) {
+      clearDamage(state, verifiedId, this.#replica);
+      // This time describes the primary copy only.
+      if (!this.#isReplica) state.archive.verifiedAtMs.put(verifiedId, clock.nowMs());
+    }
     return verification;
   }
 
@@ -274,10 +279,10 @@ export class ArchiveCatalog {
       const message = `removed archive ${id.slice(0, 12)}${this.#isReplica ? ` from replica ${this.#replica}` : ''}: ${why}`;
       publishEvent(this.#deps, { stack, level: 'info', reason: 'ArchiveRemoved', message, revision: '' });
     }
-    if (this.#isReplica) return;
     const { state } = this.#deps;
+    clearDamage(state, id, this.#replica);
+    if (this.#isReplica) return;
     clearVerification(state, id);
-    state.archive.damagedAtMs.delete(id);
     state.archive.backupDurationMs.delete(id);
     for (const repository of [state.stack.lastBackups, state.stack.lastPassedDrills])
       for (const [stack, { archive }] of repository.entries()) if (archive === id) repository.delete(stack);
@@ -340,7 +345,7 @@ export class ArchiveCatalog {
       purpose,
       verifiedAtMs: this.#deps.state.archive.drilledAtMs.get(id),
       readAtMs: this.#deps.state.archive.verifiedAtMs.get(id),
-      isDamaged: !this.#isReplica && this.#deps.state.archive.damagedAtMs.get(id) !== null,
+      isDamaged: findDamage(this.#deps.state, id, this.#replica) !== null,
     };
   }
 

@@ -1,13 +1,17 @@
-// Copies missing archives to a replica, fetches them back, and tracks each replica's status. It never deletes archives.
+// Copies missing archives to a replica, fetches them back, repairs each store from the other, and tracks each
+// replica's status. It never deletes archives.
+
 import { readManifest } from '../../core/archive/manifest.ts';
-import { asFault, Fault } from '../../core/fault.ts';
+import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
+import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
 import type { Dependencies } from '../dependencies.ts';
 import { type ArchiveCopyResult, copyArchive } from './copy-archive.ts';
+import { clearDamage, findDamage, verifyAndRecord } from './verification-records.ts';
 
 export interface ReplicaStatus {
   readonly name: string;
@@ -16,14 +20,6 @@ export interface ReplicaStatus {
   readonly failing: FailingReplica | null;
   /** The IDs of the archives that the replica is known to have. */
   readonly has: ReadonlySet<string>;
-}
-
-const toCopyId = (replica: string, archive: string): string => `${replica}/${archive}`;
-
-/** Lists the archives that the replica is known to have. */
-function listKnownCopies(state: State, replica: string): readonly string[] {
-  const prefix = toCopyId(replica, '');
-  return [...state.archive.replicaCopies.entries(prefix).keys()].map((id) => id.slice(prefix.length));
 }
 
 /** Reads only the stored state and contacts no replica. */
@@ -44,6 +40,16 @@ export function listReplicaStatuses({
  */
 export const isReplicaBehind = (status: ReplicaStatus, listed: readonly ArchiveStoreEntry[]): boolean =>
   listed.some((entry) => shouldReplicate(entry) && !status.has.has(entry.id));
+
+/** Returns true if the replica has an archive that is damaged in the main store. */
+export const canRepairMainStore = (
+  state: State,
+  status: ReplicaStatus,
+  listed: readonly ArchiveStoreEntry[],
+): boolean => listed.some((entry) => status.has.has(entry.id) && isDamagedInMainStore(state, entry));
+
+const isDamagedInMainStore = (state: State, entry: ArchiveStoreEntry): boolean =>
+  entry.kind === 'damaged' ? entry.code === 'ARCHIVE_DAMAGED' : findDamage(state, entry.id) !== null;
 
 const shouldReplicate = (entry: ArchiveStoreEntry): boolean =>
   entry.kind === 'group' || (entry.kind === 'archive' && entry.purpose === 'backup');
@@ -96,18 +102,33 @@ export async function replicate(
   // Delete the records of archives that either store no longer has.
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
-  const wanted = options.ids ?? listed.filter(shouldReplicate).map((entry) => entry.id);
+  const isCopyDamaged = (id: string): boolean => findDamage(state, id, replica.name) !== null;
+  const wanted =
+    options.ids ?? listed.filter((entry) => shouldReplicate(entry) || isCopyDamaged(entry.id)).map(({ id }) => id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
   const copied: string[] = [];
   const failures: { id: string; code: string; message: string }[] = [];
   const check = (bytes: Uint8Array, signature: string): string => archives.check(bytes, signature);
   const sleep = (ms: number, sleepSignal: AbortSignal) => clock.sleep(ms, sleepSignal);
+  for (const entry of options.ids ? [] : listed)
+    if (replicaIds.has(entry.id) && isDamagedInMainStore(state, entry) && !isCopyDamaged(entry.id)) {
+      const fault = await repairMainStore(deps, replica, entry.id, signal);
+      if (fault) failures.push({ id: entry.id, code: fault.code, message: deps.redact(fault.message) });
+      else note(`${replica.name}: archive ${entry.id.slice(0, 12)}: repaired in the main store`);
+    }
   for (const id of wanted) {
     signal.throwIfAborted();
-    const repair = options.ids !== undefined;
+    if (failures.some((failure) => failure.id === id)) continue;
+    // Each retry would otherwise download the archive again.
+    if (options.ids === undefined && isCopyDamaged(id) && findDamage(state, id) !== null) {
+      failures.push({ id, code: 'ARCHIVE_DAMAGED', message: 'it is damaged in both the main store and the replica' });
+      continue;
+    }
+    const repair = options.ids !== undefined || isCopyDamaged(id);
     if (!replicaIds.has(id) || repair)
       try {
         const result = await copyArchive(id, { from, to: replica.store, check, sleep, signal, repair });
+        if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
         sum.blobs += result.blobs;
         sum.sizeBytes += result.sizeBytes;
         sum.manifests += result.manifests;
@@ -118,12 +139,45 @@ export async function replicate(
         if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
         // The archive was removed from the primary store after it was listed.
         if (fault.code === 'ARCHIVE_MISSING' && options.ids === undefined && !(await isStillListed(from, id))) continue;
+        if (isDamage(fault) && findDamage(state, id) === null)
+          await verifyAndRecord(deps, from, id, signal).catch(ignoreFault);
         failures.push({ id, code: fault.code, message: deps.redact(fault.message) });
         continue;
       }
+    if (isCopyDamaged(id)) clearDamage(state, id, replica.name);
     state.archive.replicaCopies.put(toCopyId(replica.name, id), clock.nowMs());
   }
   return { replica: replica.name, ...sum, archives: copied, failures };
+}
+
+const isDamage = ({ code }: Fault): boolean => code === 'ARCHIVE_DAMAGED' || code === 'ARCHIVE_MISSING';
+
+async function confirmRepair(
+  deps: Dependencies,
+  { name, store }: Replica,
+  id: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if ((await verifyAndRecord(deps, store, id, signal, name)).wrong.length > 0)
+    throw new Fault('ARCHIVE_DAMAGED', 'its copy is still damaged after it was written again');
+}
+
+/** Returns the reason why the replica's copy is of no use, or null once the archive is repaired. */
+async function repairMainStore(
+  deps: Dependencies,
+  replica: Replica,
+  id: string,
+  signal: AbortSignal,
+): Promise<Fault | null> {
+  try {
+    await fetchFromReplica(deps, replica, id, signal);
+    return null;
+  } catch (error) {
+    const fault = asFault(error, 'ARCHIVE_FAILED');
+    if (!PER_ARCHIVE_ERRORS.has(fault.code)) throw fault;
+    if (isDamage(fault)) await verifyAndRecord(deps, replica.store, id, signal, replica.name).catch(ignoreFault);
+    return fault;
+  }
 }
 
 const isStillListed = async (store: ArchiveStore, id: string): Promise<boolean> =>

@@ -1,34 +1,60 @@
-// Records which archives are verified or damaged, so that retention never keeps a damaged archive instead of a good
-// one.
+// Records which archives are verified or damaged in each store, so that retention never keeps a damaged archive instead
+// of a good one, and replication repairs it. Throughout, `replica` is undefined for the main store.
 import { listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
 import type { State } from '../../state/state.ts';
+import { toCopyId } from '../../state/store-memory.ts';
+import type { Dependencies } from '../dependencies.ts';
 
-export function markVerified(state: State, id: string, atMs: number): void {
-  state.archive.verifiedAtMs.put(id, atMs);
-  state.archive.damagedAtMs.delete(id);
+/** Returns when the archive was found damaged in that store, or null. */
+export const findDamage = ({ archive }: State, id: string, replica?: string): number | null =>
+  replica === undefined ? archive.damagedAtMs.get(id) : archive.copyDamagedAtMs.get(toCopyId(replica, id));
+
+export function clearDamage({ archive }: State, id: string, replica?: string): void {
+  if (replica === undefined) archive.damagedAtMs.delete(id);
+  else archive.copyDamagedAtMs.delete(toCopyId(replica, id));
 }
 
-function markDamaged(state: State, id: string, atMs: number): void {
-  state.archive.damagedAtMs.put(id, atMs);
-  clearVerification(state, id);
+function markDamaged(state: State, id: string, atMs: number, replica: string | undefined): void {
+  if (replica === undefined) {
+    state.archive.damagedAtMs.put(id, atMs);
+    clearVerification(state, id);
+  } else {
+    state.archive.copyDamagedAtMs.put(toCopyId(replica, id), atMs);
+    state.archive.replicaCopies.delete(toCopyId(replica, id));
+  }
+}
+
+/** Reads the archive in one store. Marks it if it is damaged, and otherwise clears its mark. */
+export async function verifyAndRecord(
+  { state, clock }: Pick<Dependencies, 'state' | 'clock'>,
+  store: ArchiveStore,
+  id: string,
+  signal: AbortSignal,
+  replica?: string,
+): Promise<ArchiveIntegrity> {
+  const integrity = await store.verify(id, signal);
+  if (integrity.wrong.length === 0) clearDamage(state, id, replica);
+  else await markAffectedArchives(state, store, id, integrity.wrong, clock.nowMs(), replica);
+  return integrity;
 }
 
 /**
- * Marks the archive as damaged, along with every archive in `primary` that shares a damaged blob. Throws if a manifest
+ * Marks the archive as damaged, along with every archive in `store` that shares a damaged blob. Throws if a manifest
  * cannot be read, because that archive may be affected too.
  */
 export async function markAffectedArchives(
   state: State,
-  primary: Pick<ArchiveStore, 'list' | 'manifest'>,
+  store: Pick<ArchiveStore, 'list' | 'manifest'>,
   id: string,
   damagedBlobs: ArchiveIntegrity['wrong'],
   atMs: number,
+  replica?: string,
 ): Promise<void> {
   // Mark this archive first, because listing the others may fail.
-  markDamaged(state, id, atMs);
-  const entries = await primary.list();
+  markDamaged(state, id, atMs, replica);
+  const entries = await store.list();
   // Damage in an archive that only a replica has does not affect the primary store.
   if (!entries.some((entry) => entry.id === id)) return;
   const digests = new Set(damagedBlobs.map((blob) => blob.digest));
@@ -36,15 +62,21 @@ export async function markAffectedArchives(
   for (const entry of entries) {
     if (digests.has(entry.id)) affected.push(entry.id);
     if (entry.kind !== 'archive') continue;
-    const stored = await primary.manifest(entry.id).catch((error: unknown) => {
+    const stored = await store.manifest(entry.id).catch((error: unknown) => {
       // The archive was removed in the meantime, or the store will list it as damaged anyway.
       if (error instanceof Fault && (error.code === 'ARCHIVE_MISSING' || error.code === 'ARCHIVE_DAMAGED')) return null;
       throw error;
     });
-    if (stored !== null && listManifestBlobs(readManifest(stored.bytes)).some((blob) => digests.has(blob.digest)))
-      affected.push(entry.id);
+    const parsed = stored && readManifest(stored.bytes);
+    if (parsed?.kind !== 'archive' || !listManifestBlobs(parsed).some((blob) => digests.has(blob.digest))) continue;
+    affected.push(entry.id);
+    if (
+      replica === undefined &&
+      parsed.manifest.payloads.some(({ blob, restic }) => restic && digests.has(blob.digest))
+    )
+      state.archive.resticDamagedAtMs.put(entry.stack, atMs);
   }
-  for (const affectedId of affected) markDamaged(state, affectedId, atMs);
+  for (const affectedId of affected) markDamaged(state, affectedId, atMs, replica);
 }
 
 export function clearVerification(state: State, id: string): void {

@@ -1,6 +1,8 @@
 // Backs up the stacks of a group in dependency order. The group manifest is written only if all of them succeed.
+
 import { encodeGroup } from '../../core/archive/manifest.ts';
 import { Fault } from '../../core/fault.ts';
+import { isInInventory } from '../../state/inventory.ts';
 import type { BackupResult, GroupBackupProgress } from '../../state/records/backup.ts';
 import { GROUP_BACKUP_EXPIRY_MS } from '../../state/records/backup.ts';
 import type { OperationContext } from '../context.ts';
@@ -24,12 +26,12 @@ export async function backupGroup(
   options: Pick<BackupOptions, 'onTransfer' | 'isFull'> = {},
 ): Promise<GroupBackupResult> {
   const { deps } = ctx;
-  const { archives, source, clock, store, state, settings } = deps;
+  const { archives, source, clock, state, settings } = deps;
   if (!archives) throw new Fault('USAGE', 'no archive store is configured');
   const snapshot = await ctx.reader.read(await source.fetch(signal));
   const stacks = snapshot.fleet.layers.flat().filter((name) => snapshot.fleet.stacks.get(name)?.group === group);
   if (stacks.length === 0) throw new Fault('NOT_FOUND', `group ${group} not found in the fleet`);
-  const missing = stacks.find((name) => store.applied(name) === null);
+  const missing = stacks.find((name) => !isInInventory(deps, name));
   if (missing !== undefined) throw new Fault('NOT_FOUND', `stack ${missing} of group ${group} is not deployed`);
   const members: (BackupResult & { stack: string })[] = [];
   const sinceMs = clock.nowMs();

@@ -1,9 +1,10 @@
 // Decides when a stack's scheduled backup is due, and reports its backup status from the stored state.
 
-import type { Fault } from '../../core/fault.ts';
+import { type Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs, DISRUPTIVE_BACKOFF } from '../../core/status/backoff.ts';
 import { findMissedBackup } from '../../core/status/backup-health.ts';
 import { isDue, nextRunMs } from '../../core/status/schedule.ts';
+import { findInInventory, isInInventory } from '../../state/inventory.ts';
 import { isLockedExclusively } from '../../state/leases.ts';
 import type { FailingBackup, LastBackup, StoredBackupSchedule } from '../../state/records/backup.ts';
 import { getBackupSettings } from '../archive/backup-settings.ts';
@@ -11,6 +12,7 @@ import { recordRetention } from '../archive/record-retention.ts';
 import type { OperationContext } from '../context.ts';
 import { listReplacements } from '../lifecycle/replaced-copies.ts';
 import type { FleetSnapshot } from '../source/fleet-reader.ts';
+import { findBackupSubject } from './backup-subject.ts';
 
 export interface BackupStatus {
   /** The first that applies. `pending` means that the first backup is not due yet. */
@@ -29,14 +31,16 @@ export interface BackupStatus {
  * moved one that git still declares on its old node.
  */
 async function resolveSchedule(ctx: OperationContext, snapshot: FleetSnapshot, name: string): Promise<string | null> {
-  const { store } = ctx.deps;
   const declared = snapshot.fleet.stacks.get(name);
   if (declared) {
     const { schedule } = getBackupSettings(declared);
-    return schedule !== undefined && store.applied(name) ? schedule : null;
+    if (schedule === undefined || !isInInventory(ctx.deps, name)) return null;
+    // A schedule that is recorded stays, so that an outage of the node does not restart it.
+    const isRecorded = ctx.deps.state.stack.backupSchedules.get(name) !== null;
+    return isRecorded || (await findBackupSubject(ctx, name).catch(ignoreFault)) ? schedule : null;
   }
   const isMoved = [...listReplacements(ctx.deps).values()].includes(name);
-  const applied = snapshot.fleet.broken.has(name) || isMoved ? store.applied(name) : null;
+  const applied = snapshot.fleet.broken.has(name) || isMoved ? findInInventory(ctx.deps, name) : null;
   if (!applied) return null;
   const deployedSnapshot = await ctx.reader.read(applied.revision).catch(() => null);
   const deployed = deployedSnapshot?.fleet.stacks.get(name);

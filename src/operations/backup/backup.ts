@@ -2,7 +2,7 @@
 
 import { isStoredOutsideDocker, listVolumesToCreate } from '../../core/archive/archived-volumes.ts';
 import { encodeManifest } from '../../core/archive/manifest.ts';
-import { describeLiveData, markPartial } from '../../core/archive/partial.ts';
+import { describeKilledWriters, describeLiveData, markPartial } from '../../core/archive/partial.ts';
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { Fault } from '../../core/fault.ts';
 import { selectOperationPhases } from '../../core/hook/select-phases.ts';
@@ -13,11 +13,13 @@ import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { BlobRepository } from '../../ports/blob-repository.ts';
 import { formatBackupRunMessage } from '../../state/codecs/backup-run-message.ts';
 import { publishEvent } from '../../state/event-bus.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import { assertLeasesHeld } from '../../state/lease-scope.ts';
 import type { BackupResult, LastBackup } from '../../state/records/backup.ts';
 import { resolveBackupSettings } from '../archive/backup-settings.ts';
 import { recordRetention } from '../archive/record-retention.ts';
 import { sealHostFiles } from '../archive/sealed-files.ts';
+import { getMainStore, probeStore } from '../archive/store-presence.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunRecorder } from '../guards/run-recorder.ts';
 import { withStackRun } from '../guards/with-stack-run.ts';
@@ -28,10 +30,12 @@ import { withHooks } from '../hooks/run-phase.ts';
 import { unquiesceStack } from '../lifecycle/quiesce.ts';
 import type { TransferListeners } from '../transfer-meter.ts';
 import { chooseQuiesceModes, planFullStop, selectResticSources } from './backup-sources.ts';
+import { findBackupSubject } from './backup-subject.ts';
 import { createBlobWriter } from './blob-writer.ts';
 import { buildManifest } from './build-manifest.ts';
 import { excludeSealedFiles } from './capture/exclude-sealed.ts';
 import { planCapture } from './capture/plan-capture.ts';
+import { confirmResticPayloads } from './confirm-restic.ts';
 import { findOtherWriters } from './other-users.ts';
 import { type ReadSourcesInput, readSources, type SourceToRead } from './read-sources.ts';
 import { ReusablePayloads } from './reusable-payloads.ts';
@@ -79,7 +83,7 @@ export async function backup(parent: OperationContext, stack: string, options: B
   const { deps } = ctx;
   // A failed move archives its target, whose first deploy has not succeeded.
   const isRescue = options.isNested === true && options.move !== undefined;
-  const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? deps.store.applied(stack);
+  const applied = (isRescue ? deps.state.stack.installing.get(stack) : null) ?? (await findBackupSubject(ctx, stack));
   if (!applied) throw new Fault('NOT_FOUND', `cannot back up stack ${stack}: it is not deployed`);
   const { signal, isNested, move: request } = options;
   return withStackRun(
@@ -103,7 +107,8 @@ async function runBackup(
   if (!options.isNested) await resumeInterruptedHooks(ctx, [stack], options);
   await unquiesceStack(ctx, stack, signal, options.move);
   const subject = await loadDeployedSubject(ctx, applied, signal);
-  // Open the restic repository before the hooks, so that a wrong password fails before a dump is taken.
+  // Open the stores before the hooks, so that a missing disk or a wrong password fails before a dump is taken.
+  if (ctx.deps.archives) await probeStore(getMainStore(ctx.deps.archives));
   if (!options.isNested) await probeRepository(ctx, subject.stack, signal);
   const restartFaults: Fault[] = [];
   const work = (isCold = options.move !== undefined) =>
@@ -189,6 +194,8 @@ async function writeArchive(
   recordRetention(deps, stack.name, settings);
   const hostFiles = await sealHostFiles(deps, subject, signal);
   const capture = await planCapture(ctx, subject, settings, purpose, signal, skipped);
+  // A new archive must not rest on anything that only a replica has, nor wait for one.
+  const mainStore = getMainStore(archives);
   const { notCaptured } = capture;
   const { captured, sealed } = excludeSealedFiles(capture.captured, hostFiles);
   const locations = captured.map(({ source }) => source);
@@ -199,16 +206,16 @@ async function writeArchive(
   const repository = inRestic.size === 0 ? null : await requireRepository(archives).open(signal);
   const quiesceModes =
     move === undefined
-      ? chooseQuiesceModes(subject, settings, captured, deps.store.applied(stack.name))
+      ? chooseQuiesceModes(subject, settings, captured, findInInventory(deps, stack.name))
       : planFullStop(desired);
   // A restore or a move is about to replace the data, so its archive relies on nothing but a read. A remote store must
   // opt in, because verifying a blob downloads it, which providers charge for.
   const reusable =
     purpose === 'backup' && move === undefined && (settings.reuse ?? !archives.isRemote)
-      ? new ReusablePayloads(deps, archives.own ?? archives.store, stack.name, isFull)
+      ? new ReusablePayloads(deps, mainStore, stack.name, isFull)
       : null;
   const writtenDigests: string[] = [];
-  const writer = createBlobWriter(archives.store, signal, (digest) => writtenDigests.push(digest));
+  const writer = createBlobWriter(mainStore, signal, (digest) => writtenDigests.push(digest));
   let storingProject: Promise<StoredProject> | undefined;
   const startStoringProject = (): Promise<StoredProject> =>
     (storingProject ??= storeProject(deps, subject, { sealed, writer, mayReuse: reusable !== null && !isFull }));
@@ -220,7 +227,7 @@ async function writeArchive(
           const stored = await restic.put(stream, { stack: stack.name, signal });
           return { ...identity, format: 'tar', ...stored, ...(await done) };
         }
-        const blob = await archives.store.putBlob(stream, signal);
+        const blob = await mainStore.putBlob(stream, signal);
         writtenDigests.push(blob.digest);
         return { ...identity, format: 'tar+zstd', blob, ...(await done) };
       };
@@ -228,6 +235,7 @@ async function writeArchive(
       return { source, label, identity, exclude, services, plain: restic !== null, store };
     });
     const describeArchive = async (records: readonly PayloadRecord[]) => {
+      await confirmResticPayloads(deps, stack.name, records, signal);
       const manifest = await buildManifest(ctx, subject, appBackup, {
         purpose,
         records,
@@ -268,7 +276,7 @@ async function writeArchive(
     if (restartFault) onRestartFault(restartFault);
     // Another holder of the lease may have restarted the services while their data was being read.
     assertLeasesHeld();
-    const archive = await archives.store.putManifest(bytes, archives.sign(bytes));
+    const archive = await mainStore.putManifest(bytes, archives.sign(bytes));
     reusable?.save();
     const blobs = new Map(records.map((record) => [record.blob.digest, record.blob.sizeBytes]));
     const sizeBytes = [...blobs.values()].reduce((sum, size) => sum + size, 0);
@@ -276,14 +284,15 @@ async function writeArchive(
     const suffix = partial ? ` is partial: it leaves out data; run \`windlass backups coverage ${stack.name}\`` : '';
     if (partial) note(`warning: the archive${suffix}`);
     const unstopped = describeLiveData(manifest);
-    for (const line of unstopped) note(`warning: ${line}`);
+    const killed = describeKilledWriters(manifest);
+    for (const line of [...unstopped, ...killed]) note(`warning: ${line}`);
     // A service with `quiesce: none` keeps running on purpose.
     const hasOtherWriters = records.some(({ live }) => live?.services.some((name) => !quiesceModes.has(name)));
     publishEvent(deps, {
       stack: stack.name,
       level: partial || hasOtherWriters ? 'warning' : 'info',
       reason: purpose === 'safety' ? 'SafetyArchive' : 'BackedUp',
-      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : [])].join('; '),
+      message: [`archive ${archive}${suffix}`, ...(hasOtherWriters ? unstopped : []), ...killed].join('; '),
       revision: subject.snapshot.revision.commit,
     });
     return { archive, sizeBytes, payloads: records.length, ...(partial ? { partial } : {}) };
@@ -296,7 +305,7 @@ async function writeArchive(
     repository?.close();
     await storingProject?.catch(() => {});
     // A backup that succeeds after starting over also leaves blobs that its manifest does not reference.
-    await archives.store.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
+    await mainStore.release([...writtenDigests, ...(reusable?.retainedDigests ?? [])]).catch(() => {});
   }
 }
 

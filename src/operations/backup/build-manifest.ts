@@ -7,7 +7,7 @@ import { MANIFEST_VERSION, type ManifestVar } from '../../core/archive/manifest.
 import type { PayloadRecord } from '../../core/archive/payload.ts';
 import { findObservedImage } from '../../core/diff/observed-index.ts';
 import { Fault } from '../../core/fault.ts';
-import { readAppliedImages } from '../../core/images/pins.ts';
+import { observeImages, readAppliedImages } from '../../core/images/pins.ts';
 import type { AppSpec } from '../../core/spec/kinds/app.ts';
 import type { Backup, Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
@@ -53,7 +53,7 @@ export async function buildManifest(
   const info = await (contents.engine ?? deps.engine).info();
   const index = await ctx.observer.observeFor(stack);
   const applied = deps.store.applied(stack.name);
-  const deployedImages = applied ? readAppliedImages(applied, index) : {};
+  const deployedImages = applied ? readAppliedImages(applied, index) : observeImages(desired, {}, index);
   const volumes = capture.volumes.flatMap(({ key, name, external, facts, isUndeclared }) => {
     const payload = records.some((record) => record.kind === 'volume' && record.name === key) ? key : null;
     if (isUndeclared && payload === null) return [];

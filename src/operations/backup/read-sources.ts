@@ -3,6 +3,7 @@
 // Data that is unchanged since the last backup is not read at all.
 
 import type { PayloadRecord } from '../../core/archive/payload.ts';
+import { listProjectContainers } from '../../core/diff/containers.ts';
 import { Fault } from '../../core/fault.ts';
 import { plural } from '../../core/plural.ts';
 import type { Quiesce } from '../../core/spec/kinds/backup.ts';
@@ -17,13 +18,13 @@ import type {
 } from '../../ports/payloads.ts';
 import { publishEvent } from '../../state/event-bus.ts';
 import type { ReusablePayload } from '../../state/records/backup.ts';
-import { readArchive } from '../archive/read-archive.ts';
 import type { OperationContext } from '../context.ts';
 import { quiesceStack, restartQuiesced } from '../lifecycle/quiesce.ts';
 import { observeProjectContainers } from '../runtime/project-containers.ts';
 import { isSwarmStack } from '../runtime/swarm/data/cluster-volumes.ts';
 import { listActiveServiceKeys } from '../runtime/swarm/data/quiesce-services.ts';
 import { type ReportBytes, type TransferListeners, withTransferMeter } from '../transfer-meter.ts';
+import { readLastManifest } from './blob-writer.ts';
 import type { ReusablePayloads } from './reusable-payloads.ts';
 
 export interface SourceToRead {
@@ -67,6 +68,9 @@ export interface SourcesRead<T> {
   readonly restartFault: Fault | null;
 }
 
+/** The exit codes after SIGILL, SIGABRT, SIGBUS, SIGFPE, SIGKILL and SIGSEGV, none of which lets a program finish. */
+const KILLED_EXIT_CODES: ReadonlySet<number | null> = new Set([132, 134, 135, 136, 137, 139]);
+
 /** A payload that was not copied in advance cannot be reused after all. */
 class ReuseFailed extends Error {}
 
@@ -103,6 +107,7 @@ class SourceReader {
   readonly #records = new Map<SourceToRead, PayloadRecord>();
   #running: ReadonlySet<string> = new Set();
   readonly #otherWriters = new Map<PayloadSource, readonly string[]>();
+  #killed: ReadonlySet<string> = new Set();
   #hasDowntime = false;
   /** Resolves to the reason why a service did not come back. */
   restarting: Promise<Fault | null> = Promise.resolve(null);
@@ -121,6 +126,7 @@ class SourceReader {
       await this.#prepare();
       try {
         await quiesceStack(this.#ctx, stack, project, modes, signal, move, note);
+        this.#killed = await this.#findKilledServices();
         await this.#confirmUnchanged();
         await this.#updateStaged();
         for (const source of sources)
@@ -141,7 +147,7 @@ class SourceReader {
       await this.#offerForReuse();
       // A container may have started during the read.
       await this.#addOtherWriters();
-      const records = sources.map((source) => this.#markLive(source));
+      const records = sources.map((source) => this.#markWriters(source));
       return { result: await finish(records), records, restartFault: await this.restarting };
     } finally {
       await Promise.allSettled([this.restarting, ...this.#staged.values().map((staged) => staged.discard())]);
@@ -163,8 +169,21 @@ class SourceReader {
       this.#otherWriters.set(source, [...(this.#otherWriters.get(source) ?? []), ...names]);
   }
 
-  #markLive(entry: SourceToRead): PayloadRecord {
-    const record = this.#records.get(entry)!;
+  /** The engine kills a service that outlasts its `stop_grace_period`. Swarm keeps no record of a task that it stopped. */
+  async #findKilledServices(): Promise<ReadonlySet<string>> {
+    const { stack, project, sources } = this.#input;
+    if (isSwarmStack(this.#ctx, stack) || sources.every(({ services }) => services.length === 0)) return new Set();
+    const containers = listProjectContainers(await this.#ctx.observer.observe([project]), project);
+    return new Set(
+      containers.flatMap(({ service, oneOff, exitCode }) =>
+        !oneOff && KILLED_EXIT_CODES.has(exitCode) ? service : [],
+      ),
+    );
+  }
+
+  #markWriters(entry: SourceToRead): PayloadRecord {
+    const killed = entry.services.filter((service) => this.#killed.has(service));
+    const record = { ...this.#records.get(entry)!, ...(killed.length > 0 && { killed }) };
     const services = this.#listLiveWriters(entry);
     return services.length > 0 ? { ...record, live: { changedFiles: 0, ...record.live, services } } : record;
   }
@@ -309,10 +328,8 @@ class SourceReader {
 
   /** The size in the last backup is the only cheap estimate for data that this process cannot see. */
   async #findLastSize({ identity: { name } }: SourceToRead): Promise<number | null> {
-    const { archives, state } = this.#ctx.deps;
-    const last = state.stack.lastBackups.get(this.#input.stack);
-    const read = archives && last ? await readArchive(archives, last.archive).catch(() => null) : null;
-    return read?.manifest.payloads.find((payload) => payload.name === name)?.plainBytes ?? null;
+    const last = await readLastManifest(this.#ctx.deps, this.#input.stack);
+    return last?.payloads.find((payload) => payload.name === name)?.plainBytes ?? null;
   }
 
   /** Emits an event, because services may be down during the stall and nobody watches a scheduled backup. */

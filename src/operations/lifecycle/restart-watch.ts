@@ -5,6 +5,7 @@ import type { Fault } from '../../core/fault.ts';
 import type { Applied } from '../../core/state/applied.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getProjectName } from '../../core/state/stack-id.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { createContainerFault, findFailure, isReady, POLL_MS } from '../runtime/compose/wait.ts';
@@ -36,7 +37,7 @@ export class RestartWatch {
   ) {
     this.#ctx = ctx;
     this.#stack = stack;
-    this.#applied = ctx.deps.store.applied(stack);
+    this.#applied = findInInventory(ctx.deps, stack);
     this.#expected = new Map(quiesced.filter(({ wasFailing }) => !wasFailing).map((entry) => [entry.id, entry]));
     this.#signal = signal;
     this.#note = note;

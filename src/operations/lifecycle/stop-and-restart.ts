@@ -10,6 +10,7 @@ import type { Quiesce } from '../../core/spec/kinds/backup.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import { getNodeName, getProjectName } from '../../core/state/stack-id.ts';
 import { sortByStartOrder } from '../../core/state/start-order.ts';
+import { findInInventory } from '../../state/inventory.ts';
 import type { QuiescedContainer } from '../../state/records/quiesce.ts';
 import type { OperationContext } from '../context.ts';
 import { withGate } from '../guards/with-stack-run.ts';
@@ -47,7 +48,7 @@ export async function planQuiesce(
   note?: (line: string) => void,
 ): Promise<readonly QuiescedContainer[]> {
   const running = (await observeProject(ctx.forStack(stack), getProjectName(stack))).filter(isUp);
-  const declared = sortByStartOrder(ctx.deps.store.applied(stack)?.desired.services ?? []).map(({ name }) => name);
+  const declared = sortByStartOrder(findInInventory(ctx.deps, stack)?.desired.services ?? []).map(({ name }) => name);
   const services = [...new Set([...declared, ...modes.keys(), ...running.map(({ service }) => service)])];
   const planned: QuiescedContainer[] = [];
   const restarted = new Set<string>();
@@ -69,7 +70,7 @@ export async function planQuiesce(
 
 /** Loading the model runs Compose, so it is skipped unless one of the containers has hooks. */
 function createHookLoader(ctx: OperationContext, stack: string, signal: AbortSignal) {
-  const applied = ctx.deps.store.applied(stack);
+  const applied = findInInventory(ctx.deps, stack);
   let loading: Promise<ComposeHookInput> | undefined;
   return async (service: string): Promise<ComposeHookInput | null> => {
     if (!applied?.desired.services.some((spec) => spec.name === service && hasComposeHooks(spec))) return null;
@@ -85,8 +86,8 @@ export async function stopContainers(
   quiesced: readonly QuiescedContainer[],
   { signal, note = () => {} }: StopOptions,
 ): Promise<void> {
-  const { engine, store, redact } = ctx.deps;
-  const applied = store.applied(stack);
+  const { engine, redact } = ctx.deps;
+  const applied = findInInventory(ctx.deps, stack);
   const hasHooks = applied?.desired.services.some(hasComposeHooks) ?? false;
   const containers = applied && hasHooks ? await observeProject(ctx, applied.project) : [];
   const loadHooks = createHookLoader(ctx, stack, signal);
@@ -161,7 +162,7 @@ class RestartRun {
   constructor(ctx: OperationContext, stack: string, quiesced: readonly QuiescedContainer[], options: StopOptions) {
     this.#ctx = ctx;
     this.#stack = stack;
-    this.#project = ctx.deps.store.applied(stack)?.project ?? getProjectName(stack);
+    this.#project = findInInventory(ctx.deps, stack)?.project ?? getProjectName(stack);
     this.#quiesced = quiesced;
     this.#signal = options.signal;
     this.#watch = new RestartWatch(ctx, stack, quiesced, options);
@@ -200,7 +201,7 @@ class RestartRun {
   }
 
   #findService(name: string) {
-    return this.#ctx.deps.store.applied(this.#stack)?.desired.services.find((service) => service.name === name);
+    return findInInventory(this.#ctx.deps, this.#stack)?.desired.services.find((service) => service.name === name);
   }
 
   async #startService(
@@ -216,7 +217,7 @@ class RestartRun {
       const isStopped = !isUp(container) && container.state !== 'paused';
       const wasStopped = this.#quiesced.some(({ id, how }) => id === container.id && how === 'stop');
       // A one-shot that was not interrupted must not run a second time.
-      if (!wasStopped && isOneShot(this.#ctx.deps.store.applied(this.#stack), name)) return false;
+      if (!wasStopped && isOneShot(findInInventory(this.#ctx.deps, this.#stack), name)) return false;
       return isStopped || hasLostNamespace(container, containers, this.#started);
     });
     if (due.length === 0) return;

@@ -1,8 +1,8 @@
 // Collects what approvers need to know about a request. It changes nothing, so it also serves unmerged requests.
 
 import { readManifest } from '../../core/archive/manifest.ts';
-import { describeLiveData, describeUncoveredData } from '../../core/archive/partial.ts';
-import { Fault } from '../../core/fault.ts';
+import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../core/archive/partial.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
 import { isTerminal } from '../../core/request/lifecycle.ts';
 import { resolveRequestStatus } from '../../core/request/resolve-status.ts';
 import type { RequestedArchive, RequestSummary } from '../../core/request/summary.ts';
@@ -102,11 +102,12 @@ async function describeArchive(
     describeUncoveredData(manifest).map((omission) => (members ? `${manifest.stack}: ${omission}` : omission)),
   );
   for (const manifest of manifests)
-    for (const line of describeLiveData(manifest)) warnings.add(`in the archive of ${manifest.stack}, ${line}`);
+    for (const line of [...describeLiveData(manifest), ...describeKilledWriters(manifest)])
+      warnings.add(`in the archive of ${manifest.stack}, ${line}`);
   const drills = ids.flatMap((member) => deps.state.archive.drilledAtMs.get(member) ?? []);
   const isDrilled = uncovered.length === 0 && drills.length > 0 && drills.length === ids.length;
-  const sizes = (listing ?? (await archives.store.list())).map((entry) =>
-    entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0,
+  const sizes = (listing ?? (await archives.store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) ?? []).map(
+    (entry) => (entry.kind === 'archive' && ids.includes(entry.id) ? entry.sizeBytes : 0),
   );
   return {
     id,

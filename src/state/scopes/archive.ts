@@ -22,6 +22,13 @@ export function defineArchiveScope(store: StateStore) {
     /** The IDs of the images that the archive's stack ran, copied from its manifest. */
     imageIds: new Repository<readonly string[]>(store, 'archive-images/'),
 
+    /** When damage was found in the stack's restic data, by stack. A backup that reads back intact deletes it. */
+    resticDamagedAtMs: new Repository<number>(store, 'restic-damaged/'),
+    /** Some archives that a store held when it was last seen. The ID is `STORE LOCATION`. */
+    storeArchives: new Repository<readonly string[]>(store, 'store-held/'),
+    /** The ID is `STORE LOCATION DIGEST`. */
+    damagedBlobs: new Repository<true>(store, 'blob-damaged/'),
+
     /** By stack. It outlives the stack, whose name may be used again. */
     retention: new Repository<RetentionHistory>(store, 'retention/'),
     /** By commit ID. */
@@ -39,6 +46,8 @@ export function defineArchiveScope(store: StateStore) {
     replicaFailures: new Repository<FailingReplica>(store, 'replica-failing/'),
     /** When the replica was found to have the archive. The ID is `REPLICA/ARCHIVE`. */
     replicaCopies: new Repository<number>(store, 'replica-has/'),
+    /** When the replica's copy was found damaged. The ID is `REPLICA/ARCHIVE`. */
+    copyDamagedAtMs: new Repository<number>(store, 'replica-damaged/'),
   } as const;
 }
 

@@ -58,6 +58,7 @@ describe('rejected entries', () => {
     ['ENTRY_NAME_LONG', [entry('\udcff'.repeat(256))]],
     ['ENTRY_DEVICE', [entry('tty', 'character-device')]],
     ['ENTRY_NAME_LONG', [entry(`${'x/'.repeat(2_100)}x`)]],
+    ['ENTRY_NAME_LONG', [entry(`${'x/'.repeat(2_047)}xx`)]],
     ['ENTRY_ABSOLUTE', [entry('/etc/passwd')]],
     ['ENTRY_PARENT', [entry('../x')]],
     ['ENTRY_PARENT', [entry('a/../../x')]],

@@ -1,10 +1,13 @@
 // Tests which services a backup disturbs and how they come back, on the simulator.
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { listStacks } from '../../../src/app/stacks/status.ts';
 import { Fault } from '../../../src/core/fault.ts';
 import { ArchiveCatalog } from '../../../src/operations/archive/catalog.ts';
 import { readArchive } from '../../../src/operations/archive/read-archive.ts';
 import { backup } from '../../../src/operations/backup/backup.ts';
+import { isBackupDue } from '../../../src/operations/backup/backup-schedule.ts';
+import { listMountCoverage } from '../../../src/operations/backup/capture/plan-capture.ts';
 import { listQuiescedStacks } from '../../../src/operations/guards/quiesce-records.ts';
 import { quiesceStack, unquiesceStack } from '../../../src/operations/lifecycle/quiesce.ts';
 import { SimArchives } from '../../sim/sim-archives.ts';
@@ -231,4 +234,37 @@ volumes: { data: { external: true, name: shop_data } }`,
       );
     },
   );
+});
+
+it('records a writer that was killed instead of stopping', async () => {
+  await deploy(ORDERED);
+  const readKilled = async () =>
+    (await readArchive(sim.deps.archives!, (await backUp()).archive)).manifest.payloads[0]?.killed;
+  expect(await readKilled()).toBeUndefined();
+  const { engine } = sim.deps;
+  const stop = engine.stop.bind(engine);
+  engine.stop = (id, signal) =>
+    sim.world.container(id).name === 'shop-db-1' ? engine.kill(id, 'SIGKILL', signal) : stop(id, signal);
+  expect(await readKilled()).toEqual(['db']);
+});
+
+it('backs up a stack whose first deploy has failed, and restarts only what ran', async () => {
+  sim = new SimEnvironment();
+  archives = new SimArchives(sim);
+  archives.volumes.set('shop_data', { rows: 'one' });
+  sim.world.setBehaviour('shop/exporter', { kind: 'exit', code: 1, afterMs: 100 });
+  const tip = sim.source.push({
+    'stacks/shop/compose.yaml': `services:${ORDERED}\n  exporter: { ${IMAGE} }\nvolumes: { data: {} }\n`,
+    ...withSettings('{ schedule: "0 * * * *" }'),
+  });
+  await sim.apply();
+  expect(sim.deps.store.applied('shop')).toBeNull();
+  const isDue = async () => isBackupDue(sim.ctx, await sim.ctx.reader.read(tip), 'shop');
+  await isDue();
+  await sim.clock.advance(3_600_000);
+  expect(await isDue()).toBe(true);
+  sim.world.clearCalls();
+  expect(await backUp()).toMatchObject({ payloads: 1 });
+  expect(listCalls().slice(3)).toEqual(['start db', 'start mail', 'start app']);
+  expect(await listMountCoverage(sim.ctx, 'shop', signal)).toHaveLength(3);
 });

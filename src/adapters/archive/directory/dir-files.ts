@@ -1,7 +1,7 @@
 // The file I/O of a directory store: durable writes, bounded reads and digest checks.
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
-import { type FileHandle, mkdir, open, rename, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, rename, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { BlobRef } from '../../../core/archive/manifest.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -124,7 +124,7 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
   } catch (error) {
     if (getErrnoCode(error) === 'ENOENT')
       throw new Fault('ARCHIVE_MISSING', `blob ${digest} is not in the archive store`, { data: { digest } });
-    throw asArchiveFault(error, `cannot read blob ${digest}`);
+    throw await toReadFault(error, path, digest);
   }
   const hash = createHash('sha256');
   const readChunk = async (): Promise<Uint8Array> => {
@@ -140,7 +140,7 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
       try {
         chunk = await reading;
       } catch (error) {
-        throw asArchiveFault(error, `cannot read blob ${digest}`);
+        throw await toReadFault(error, path, digest);
       }
       if (chunk.length === 0) break;
       throwIfCancelled(signal);
@@ -156,4 +156,19 @@ export async function* readBlobFile(path: string, digest: string, signal?: Abort
     await reading.catch(() => {});
     await file.close();
   }
+}
+
+/** The magic numbers of NFS, CIFS, SMB2, FUSE, Ceph and 9P, which report a lost server as an I/O error. */
+const NETWORK_FILE_SYSTEMS: ReadonlySet<number> = new Set([
+  0x6969, 0xff534d42, 0xfe534d42, 0x65735546, 0x00c36400, 0x01021997,
+]);
+
+/** A bad sector is damage, and so is something else in the file's place. A lack of access is not. */
+async function toReadFault(error: unknown, path: string, digest: string): Promise<Fault> {
+  const fault = asArchiveFault(error, `cannot read blob ${digest}`);
+  const code = getErrnoCode(error);
+  const disk = code === 'EIO' ? await statfs(dirname(path)).catch(() => null) : null;
+  const isDamage =
+    code === 'ELOOP' || code === 'EISDIR' || (disk !== null && !NETWORK_FILE_SYSTEMS.has(disk.type >>> 0));
+  return isDamage ? new Fault('ARCHIVE_DAMAGED', fault.message, { data: { digest }, cause: error }) : fault;
 }

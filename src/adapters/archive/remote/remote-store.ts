@@ -24,6 +24,7 @@ import {
   assertNotGroupMember,
   assertReferencesExist,
   classifyReadError,
+  isContentFault,
   loadStoredManifest,
   MAX_SIGNATURE_BYTES,
   parseSignedManifest,
@@ -303,7 +304,7 @@ export class RemoteStore implements ArchiveStore {
     return verifyArchive(id, {
       read: (archiveId) => this.#readManifest(archiveId),
       readBlob,
-      classifyError: classifyRemoteReadError,
+      classifyError: classifyReadError,
     });
   }
 
@@ -416,21 +417,5 @@ const uncheckedBlobKey = (digest: string): string => `${BLOBS}${digest.slice(0, 
 const blobKey = (digest: string): string => uncheckedBlobKey(requireDigest(digest));
 const manifestKey = (id: string): string => `${MANIFESTS}${requireDigest(id)}.json`;
 const signatureKey = (id: string): string => `${MANIFESTS}${id}.sig`;
-
-/** These faults mean that an object was read and its content is wrong, so a retry cannot help. */
-const CONTENT_FAULTS: ReadonlySet<string> = new Set([
-  'ARCHIVE_DAMAGED',
-  'ARCHIVE_INVALID',
-  'ARCHIVE_HOSTILE',
-  'ARCHIVE_TOO_NEW',
-]);
-const isContentFault = (fault: Fault): boolean => CONTENT_FAULTS.has(fault.code);
-
-/** Rethrows connection and permission errors, which reveal nothing about the stored content. */
-function classifyRemoteReadError(error: unknown): 'missing' | 'damaged' {
-  const fault = asFault(error, 'ARCHIVE_FAILED');
-  if (fault.code !== 'ARCHIVE_MISSING' && !isContentFault(fault)) throw fault;
-  return classifyReadError(fault);
-}
 
 const ignoreDamaged = ignoreCodes('ARCHIVE_DAMAGED');

@@ -1,10 +1,12 @@
 // Reports the stacks whose backups fail, are overdue or leave data out.
+
 import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getBackupSettings } from '../../../operations/archive/backup-settings.ts';
 import { type BackupStatus, getBackupStatus } from '../../../operations/backup/backup-schedule.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import { readCurrentFleet } from '../../../operations/source/current-fleet.ts';
+import { listInventory } from '../../../state/inventory.ts';
 import type { CheckResult } from './check-result.ts';
 
 const CHECK = 'backups';
@@ -14,9 +16,10 @@ export async function checkBackups(ctx: OperationContext): Promise<readonly Chec
   const { store, clock } = ctx.deps;
   // The `source` check reports an unreadable fleet. The stored schedules still apply then.
   const snapshot = await readCurrentFleet(ctx).catch(() => null);
-  const statuses = store.allApplied().flatMap(({ stack, atMs }) => {
+  const statuses = listInventory(ctx.deps).flatMap(({ stack, atMs }) => {
     const declared = snapshot?.fleet.stacks.get(stack);
-    const schedule = declared && getBackupSettings(declared).schedule;
+    // A stack whose first deploy has not succeeded may have nothing to back up.
+    const schedule = declared && store.applied(stack) ? getBackupSettings(declared).schedule : undefined;
     const status = getBackupStatus(ctx, stack, schedule === undefined ? undefined : { schedule, sinceMs: atMs });
     return status ? [{ stack, status }] : [];
   });

@@ -1,4 +1,5 @@
 // The individual checks of `windlass doctor`.
+
 import { access, constants, statfs } from 'node:fs/promises';
 import { toSafeLine } from '../../../core/escape-text.ts';
 import { Fault } from '../../../core/fault.ts';
@@ -6,6 +7,7 @@ import { plural } from '../../../core/plural.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { getTrustHelp } from '../../../core/trust/authorisation-codes.ts';
 import type { ListedArchive } from '../../../operations/archive/catalog.ts';
+import { probeStore } from '../../../operations/archive/store-presence.ts';
 import type { OperationContext } from '../../../operations/context.ts';
 import type { ArchiveBackend } from '../../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../../ports/archive-store.ts';
@@ -44,19 +46,14 @@ export function listStores({ deps: { archives } }: OperationContext): readonly S
 
 const MAX_IDS_SHOWN = 5;
 
-/** An ID that no archive has. */
-const NONEXISTENT_ARCHIVE_ID = '0'.repeat(64);
-
 /** Each check returns a description of what it found, or throws if it fails. */
 export const doctorChecks = {
   /**
-   * Requests a nonexistent archive to test the connection, credentials and read access. Then reads all manifests and
+   * Tests the connection, credentials and read access. Then reads all manifests and
    * reports damage that earlier verifications found. It reads no blobs.
    */
   async store({ store, replica }: StoreTarget, list: () => Promise<readonly ListedArchive[]>): Promise<string> {
-    await store.manifest(NONEXISTENT_ARCHIVE_ID).catch((error: unknown) => {
-      if (!(error instanceof Fault && error.code === 'ARCHIVE_MISSING')) throw error;
-    });
+    await probeStore(store);
     const free = await store.freeBytes();
     if (free !== null && free < MIN_FREE_BYTES)
       throw new Fault('ARCHIVE_NO_SPACE', `reachable, but only ${Math.round(free / 2 ** 20)} MiB are free`);
@@ -80,7 +77,7 @@ export const doctorChecks = {
         `reachable, but ${problems.join('; ')}`,
         unreadable.length > 0
           ? `run \`windlass backups list${storeFlag}\` for the cause; pruning is blocked until these archives are repaired or deleted with \`windlass backups remove ID${storeFlag}\``
-          : `repair the disk and run \`windlass backups verify ID${storeFlag}\` on each archive, or delete them with \`windlass backups remove ID${storeFlag}\``,
+          : `repair them from another store with \`windlass backups replicate\` and check them with \`windlass backups verify ID${storeFlag}\`, or delete them with \`windlass backups remove ID${storeFlag}\``,
       );
     return free === null ? 'reachable' : `reachable, ${Math.round(free / 2 ** 30)} GiB free`;
   },

@@ -1,7 +1,7 @@
 // `windlass backup` and `windlass backups …`: create, list, inspect and drill archives.
 
 import type { ArchiveSummary } from '../../../app/backups/list.ts';
-import { describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
+import { describeKilledWriters, describeLiveData, describeUncoveredData } from '../../../core/archive/partial.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { formatSize } from '../../../core/size.ts';
@@ -217,6 +217,7 @@ export const show: Command = {
         `secrets    ${manifest.vault.keys.map((secret) => `${secret.scope}/${secret.key}`).join(', ') || 'none'}`,
         ...manifest.notCaptured.map((omission) => `omitted    ${oneLine(omission)}`),
         ...describeLiveData(manifest).map((line) => `live       ${oneLine(line)}`),
+        ...describeKilledWriters(manifest).map((line) => `unclean    ${oneLine(line)}`),
         ...(uncovered.length > 0
           ? [`partial    a restore does not bring back everything: ${oneLine(uncovered.join('; '))}`]
           : []),

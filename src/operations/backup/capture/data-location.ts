@@ -15,8 +15,8 @@ export interface CaptureInput {
   /** The stack's `volumes.exclude`. A cold backup ignores it, except for data that the stack does not own. */
   readonly optOuts: readonly string[];
   readonly mounts: readonly LiveMount[];
-  /** A safety archive skips missing data, which must not block the restore that brings it back. */
-  readonly purpose: 'backup' | 'safety';
+  /** Missing data must not block the restore that brings it back, and a failed first deploy may not have created it. */
+  readonly skipsMissing: boolean;
   readonly signal: AbortSignal;
 }
 

@@ -7,6 +7,7 @@ import { listMountSources } from '../../../core/render/mounts/mount-sources.ts';
 import { findUnmatchedGlobs, findUnmatchedInclusions } from '../../../core/spec/backup-selection.ts';
 import type { BackupConfig } from '../../../core/spec/kinds/backup.ts';
 import { listStackServices } from '../../../core/swarm/stack-objects.ts';
+import { findInInventory } from '../../../state/inventory.ts';
 import { resolveBackupSettings } from '../../archive/backup-settings.ts';
 import type { OperationContext } from '../../context.ts';
 import { type HookSubject, loadDeployedSubject } from '../../hooks/load-revision.ts';
@@ -37,7 +38,7 @@ export async function planCapture(
   ctx: OperationContext,
   subject: HookSubject,
   settings: BackupConfig,
-  purpose: CaptureInput['purpose'],
+  purpose: 'backup' | 'safety',
   signal: AbortSignal,
   /** The volume names and paths that a move does not take along. */
   skipped: readonly string[] = [],
@@ -50,7 +51,8 @@ export async function planCapture(
     desired.swarm !== undefined && kind === 'bind' && isWithin(source, getStacksDir(ctx.deps.settings.stateDir));
   const mounts = listLiveMounts(desired, model, containers).filter((mount) => !isSwarmFile(mount));
   const optOuts = (await resolveBackupSettings(ctx, subject.stack)).volumes?.exclude ?? [];
-  const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, purpose, signal };
+  const skipsMissing = purpose === 'safety' || ctx.deps.store.applied(subject.stack.name) === null;
+  const input: CaptureInput = { deps: ctx.deps, subject, settings, optOuts, mounts, skipsMissing, signal };
   const { locations: inVolumes, volumes } = await selectVolumes(input);
   const inTasks = desired.swarm ? await listStackTaskData(ctx, desired.project, signal) : [];
   const selected = [...inVolumes, ...inTasks.map((use) => selectTaskVolume(input, use)), ...(await selectPaths(input))];
@@ -98,7 +100,7 @@ export async function listMountCoverage(
   signal: AbortSignal,
 ): Promise<readonly MountCoverage[]> {
   const ctx = parent.forStack(stack);
-  const applied = ctx.deps.store.applied(stack);
+  const applied = findInInventory(ctx.deps, stack);
   if (!applied) throw new Fault('NOT_FOUND', `cannot list the mounts of stack ${stack}: it is not deployed`);
   const subject = await loadDeployedSubject(ctx, applied, signal);
   const { desired } = subject.resolved;

@@ -128,7 +128,7 @@ const describeLink = ({ hostPath, location }: MountedPath, real: string): Decisi
   );
 
 async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<DataLocation> {
-  const { deps, subject, settings, purpose } = input;
+  const { deps, subject, settings, skipsMissing } = input;
   const { type, hostPath, path, location, mounts } = mounted;
   const isWritable = mounts.some((mount) => mount.isWritable);
   const isOnHost = type === 'host-path' || leavesRepository(path);
@@ -167,7 +167,7 @@ async function selectPath(input: CaptureInput, mounted: MountedPath): Promise<Da
       `${hostPath} is the whole repository`,
       'mount the data from a folder of its own',
     );
-  if (!stat && (purpose === 'safety' || (isFile && !isOnHost)))
+  if (!stat && (skipsMissing || (isFile && !isOnHost)))
     return skip(excluded('missing', `${isFile ? 'file' : 'folder'} ${location.name} does not exist`));
 
   const real = await resolveRealPath(deps, hostPath);

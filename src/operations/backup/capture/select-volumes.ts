@@ -72,7 +72,7 @@ function isWanted({ settings, optOuts }: CaptureInput, key: string, external: bo
 }
 
 function selectNamed(input: CaptureInput, { key, name, external, facts, isUndeclared }: MountedVolume): DataLocation {
-  const { settings, purpose } = input;
+  const { settings, skipsMissing } = input;
   const location: BackupDataSource = { kind: 'volume', name: key };
   const mounts = listMountsOf(input, name);
   const base = { type: external ? 'external-volume' : 'volume', location, source: name, mounts } as const;
@@ -86,7 +86,7 @@ function selectNamed(input: CaptureInput, { key, name, external, facts, isUndecl
   const isUnlocated = !facts && input.subject.resolved.desired.swarm !== undefined;
   if (isUnlocated && (mounts.length === 0 || matchesAnyGlob(input.optOuts, location)))
     return { ...base, verdict: excluded('excluded', `volume ${key} is excluded`) };
-  if (purpose === 'safety' && !facts) return { ...base, verdict: excluded('missing', `volume ${name} does not exist`) };
+  if (skipsMissing && !facts) return { ...base, verdict: excluded('missing', `volume ${name} does not exist`) };
   const identity = { kind: 'volume', name: key, ...(isUndeclared ? { undeclared: true as const } : {}) } as const;
   return { ...base, verdict: CAPTURED, capture: toCapture(input, location, identity, name) };
 }

@@ -102,7 +102,7 @@ describe('the store directory', () => {
     const reading = (async () => {
       for await (const _ of store.readBlob(digest));
     })();
-    expect(await catchFaultCode(reading)).toBe('ARCHIVE_FAILED');
+    expect(await catchFaultCode(reading)).toBe('ARCHIVE_DAMAGED');
     const id = 'a'.repeat(64);
     await writeFile(join(directory, 'manifests', `${id}.json`), Buffer.alloc(17 * 1024 * 1024));
     expect(await store.list()).toMatchObject([{ kind: 'damaged', id }]);

@@ -1,0 +1,128 @@
+// Wraps one archive store with what the controller remembers of it: that it held archives, and which of its blobs are
+// damaged. Nothing in a store could tell that it is gone, because an unmounted disk looks like a store that is new.
+import { Fault } from '../../core/fault.ts';
+import type { ArchiveIntegrity, ArchiveStore, ArchiveStoreEntry, StoreMemory } from '../../ports/archive-store.ts';
+
+/** One archive proves that this is the same store. More allow for those that something else removes. */
+const MAX_REMEMBERED = 50;
+/** The blobs of a backup share a check for this long. A manifest always gets its own. */
+const CHECK_VALID_MS = 5_000;
+
+export interface StoreIdentity {
+  /** The folder or URL, without credentials. */
+  readonly location: string;
+  /** Absent for the main store. */
+  readonly replica?: string | undefined;
+}
+
+const hasCode = (error: unknown, code: Fault['code']): boolean => error instanceof Fault && error.code === code;
+
+/** The methods throw ARCHIVE_STORE_GONE, and write nothing, while the store has none of the remembered archives. */
+export function withMemory(store: ArchiveStore, memory: StoreMemory, identity: StoreIdentity): ArchiveStore {
+  let checkedAtMs = Number.NEGATIVE_INFINITY;
+
+  async function list(): Promise<readonly ArchiveStoreEntry[]> {
+    const before = memory.listArchives();
+    const listed = await store.list();
+    // Another process may have added and removed archives during the listing.
+    const after = memory.listArchives();
+    const isKnown = ({ id }: ArchiveStoreEntry): boolean => before.includes(id) || after.includes(id);
+    if (before.length > 0 && after.length > 0 && !listed.some(isKnown)) {
+      checkedAtMs = Number.NEGATIVE_INFINITY;
+      throw createGoneFault(identity, listed.length);
+    }
+    if (listed.length > 0 && before.join() === after.join())
+      try {
+        memory.putArchives(listed.slice(0, MAX_REMEMBERED).map(({ id }) => id));
+      } catch {
+        // A full state disk must not hide the archives. The earlier record still identifies the store.
+      }
+    return listed;
+  }
+
+  async function assertPresent(): Promise<void> {
+    const [newest] = memory.listArchives();
+    if (newest !== undefined)
+      await store.manifest(newest).catch(async (error: unknown) => {
+        if (hasCode(error, 'ARCHIVE_MISSING') || hasCode(error, 'ARCHIVE_KEY_WRONG')) await list();
+        else if (!hasCode(error, 'ARCHIVE_DAMAGED')) throw error;
+      });
+    checkedAtMs = performance.now();
+  }
+
+  async function assertRecentlyPresent(): Promise<void> {
+    if (performance.now() - checkedAtMs > CHECK_VALID_MS) await assertPresent();
+  }
+
+  /** Something is missing only if its store is there. */
+  async function rethrow(error: unknown): Promise<never> {
+    if (hasCode(error, 'ARCHIVE_MISSING')) await assertPresent();
+    throw error;
+  }
+
+  async function* readBlob(digest: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+    try {
+      yield* store.readBlob(digest, signal);
+    } catch (error) {
+      if (hasCode(error, 'ARCHIVE_DAMAGED')) memory.markBlob(digest, true);
+      await rethrow(error);
+    }
+    memory.markBlob(digest, false);
+  }
+
+  async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
+    const integrity = await store.verify(id, signal).catch(rethrow);
+    if (integrity.wrong.length > 0) await assertPresent();
+    for (const { kind, what, digest } of integrity.wrong)
+      if (kind === 'blob' && what === 'damaged') memory.markBlob(digest, true);
+    return integrity;
+  }
+
+  return {
+    async putBlob(source, signal, expected) {
+      await assertRecentlyPresent();
+      const blob = await store.putBlob(source, signal, expected);
+      memory.markBlob(blob.digest, false);
+      return blob;
+    },
+    // A damaged blob counts as absent, so that the next archive that needs it writes it again.
+    hasBlob: async (digest, sizeBytes) => !memory.isBlobDamaged(digest) && (await store.hasBlob(digest, sizeBytes)),
+    readBlob,
+    release: (digests) => store.release(digests),
+    async putManifest(bytes, signature) {
+      await assertPresent();
+      const id = await store.putManifest(bytes, signature);
+      memory.putArchives([...new Set([id, ...memory.listArchives()])].slice(0, MAX_REMEMBERED));
+      return id;
+    },
+    manifest: (id) => store.manifest(id).catch(rethrow),
+    list,
+    async remove(id) {
+      await assertPresent();
+      // Forget it first, so that a store whose last archive was removed is never taken for gone, even after a crash.
+      const forget = () => memory.putArchives(memory.listArchives().filter((other) => other !== id));
+      forget();
+      const existed = await store.remove(id);
+      // A listing may have seen it meanwhile.
+      forget();
+      return existed;
+    },
+    async collect(pins) {
+      await assertPresent();
+      return await store.collect(pins);
+    },
+    verify,
+    freeBytes: () => store.freeBytes(),
+    close: () => store.close(),
+  };
+}
+
+function createGoneFault({ location, replica }: StoreIdentity, otherArchives: number): Fault {
+  const name = replica === undefined ? 'the archive store' : `replica ${replica}`;
+  const found = otherArchives === 0 ? 'is now empty or missing' : 'now holds none of them';
+  const command = `windlass backups accept${replica === undefined ? '' : ` --store ${replica}`}`;
+  return new Fault(
+    'ARCHIVE_STORE_GONE',
+    `${name} held archives, but ${location} ${found}; bring it back, or start afresh there with \`${command}\``,
+  );
+}

@@ -1,0 +1,29 @@
+// Starts afresh in place of an archive store that is gone.
+import { join } from 'node:path';
+import { requireArchiveTools } from '../../operations/archive/read-archive.ts';
+import { requireReplica } from '../../operations/archive/replicate.ts';
+import { acceptStore, getMainStore } from '../../operations/archive/store-presence.ts';
+import type { OperationContext } from '../../operations/context.ts';
+import type { Call } from '../call.ts';
+import type { StoreInput } from './list.ts';
+
+export interface StoreAcceptance {
+  /** The replica's name, or null for the main store. */
+  readonly store: string | null;
+  /** False if the store still has its archives, so that nothing changed. */
+  readonly wasGone: boolean;
+}
+
+export async function acceptArchiveStore({ deps }: OperationContext, { store }: StoreInput): Promise<StoreAcceptance> {
+  const opened =
+    store === undefined ? getMainStore(requireArchiveTools(deps).archives) : requireReplica(deps, store).store;
+  return { store: store ?? null, wasGone: await acceptStore(deps, opened, store) };
+}
+
+/** Whoever brings archives back into the state directory means to refill it. A store elsewhere may only be unmounted. */
+export async function acceptDefaultStore({ deps }: OperationContext, note: Call['note']): Promise<void> {
+  const { archives, settings } = deps;
+  if (archives?.directory !== join(settings.stateDir, 'archives')) return;
+  if (await acceptStore(deps, getMainStore(archives), undefined))
+    note(`warning: the earlier archives in ${archives.directory} are gone, so the store starts afresh`);
+}

@@ -1,0 +1,40 @@
+// Checks that an archive store is there, and starts afresh in place of one that is gone.
+import { ignoreCodes } from '../../core/fault.ts';
+import type { ArchiveBackend } from '../../ports/archive-backend.ts';
+import type { ArchiveStore } from '../../ports/archive-store.ts';
+import { forgetStore, listKnownCopies, toCopyId } from '../../state/store-memory.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+/** An ID that no archive has. */
+const NONEXISTENT_ARCHIVE_ID = '0'.repeat(64);
+
+/** Returns the main store without its fallback to replicas. */
+export const getMainStore = ({ own, store }: ArchiveBackend): ArchiveStore => own ?? store;
+
+/** Requests a nonexistent archive, which throws if the store is gone or unreachable, or refuses access. */
+export async function probeStore(store: ArchiveStore): Promise<void> {
+  await store.manifest(NONEXISTENT_ARCHIVE_ID).catch(ignoreCodes('ARCHIVE_MISSING'));
+}
+
+/**
+ * Accepts what is at the location of a store that is gone, and makes the lost backups or copies due. Returns false, and
+ * changes nothing, if the store is there. `replica` is undefined for the main store.
+ */
+export async function acceptStore(
+  { state }: Dependencies,
+  store: ArchiveStore,
+  replica: string | undefined,
+): Promise<boolean> {
+  if ((await store.list().catch(ignoreCodes('ARCHIVE_STORE_GONE'))) !== null) return false;
+  forgetStore(state, replica);
+  const present = new Set((await store.list()).map(({ id }) => id));
+  if (replica === undefined) {
+    for (const records of [state.stack.lastBackups, state.stack.lastPassedDrills])
+      for (const [stack, { archive }] of records.entries()) if (!present.has(archive)) records.delete(stack);
+  } else {
+    for (const id of listKnownCopies(state, replica)) state.archive.replicaCopies.delete(toCopyId(replica, id));
+    const failing = state.archive.replicaFailures.get(replica);
+    if (failing) state.archive.replicaFailures.put(replica, { ...failing, nextMs: 0 });
+  }
+  return true;
+}

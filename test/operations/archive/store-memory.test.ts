@@ -1,0 +1,222 @@
+// Tests what the controller remembers of its stores: that they held archives, and what is damaged in them.
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { classifyReadError } from '../../../src/adapters/archive/store-rules.ts';
+import { openArchiveBackend } from '../../../src/bootstrap/archives.ts';
+import { Replication } from '../../../src/controller/replication.ts';
+import { formatRemoteLocation, parseStoreLocation } from '../../../src/core/archive/store-config.ts';
+import { Fault } from '../../../src/core/fault.ts';
+import { readArchive } from '../../../src/operations/archive/read-archive.ts';
+import { confirmResticPayloads } from '../../../src/operations/backup/confirm-restic.ts';
+import { windlass } from '../../cli/fake-terminal.ts';
+import { payloadOf } from '../../core/archive/sample.ts';
+import { SimArchives } from '../../sim/sim-archives.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+const { signal } = new AbortController();
+let sim: SimEnvironment;
+let disk: SimArchives;
+
+const pathOf = (name: string) => join(sim.dir, name);
+
+/** Opens the stores as a new process would. */
+function open(main = 'main') {
+  const folder = (name: string) => ({ kind: 'dir', directory: pathOf(name) }) as const;
+  const options = { place: folder(main), replicas: [{ name: 'offsite', place: folder('offsite') }] };
+  disk.open({ archives: openArchiveBackend(sim.deps.settings.stateDir, options, {} as never, sim.deps.state) });
+}
+
+beforeEach(async () => {
+  sim = new SimEnvironment();
+  disk = new SimArchives(sim);
+  open();
+  disk.volumes.set('shop_data', { rows: 'one' });
+  sim.source.push({
+    'shop/compose.yaml':
+      'services: { web: { image: "windlass-test/busybox:1", volumes: ["data:/data"] } }\nvolumes: { data: {} }\n',
+  });
+  await sim.apply();
+});
+afterEach(async () => {
+  await sim.deps.archives!.store.close();
+  sim.dispose();
+});
+
+const run = (...args: string[]) => windlass(sim, args);
+const readJson = async (...args: string[]) => JSON.parse((await run(...args, '-o', 'json')).out);
+const findCheck = async (name: string) =>
+  (await readJson('doctor')).find(({ check }: { check: string }) => check === name);
+const GONE = { code: 1, err: expect.stringContaining('ARCHIVE_STORE_GONE') };
+
+async function backUp(): Promise<string> {
+  await sim.clock.advance(60_000);
+  return (await readJson('backup', 'shop')).archive;
+}
+
+async function unmount(name: string) {
+  await sim.deps.archives!.store.close();
+  renameSync(pathOf(name), pathOf(`${name}-disk`));
+  mkdirSync(pathOf(name));
+  open();
+}
+
+async function damage(store: string, id: string) {
+  const { digest } = (await readArchive(sim.deps.archives!, id)).manifest.payloads[0]!.blob;
+  const path = join(pathOf(store), 'blobs/sha256', digest.slice(0, 2), digest);
+  chmodSync(path, 0o600);
+  writeFileSync(path, readFileSync(path).reverse());
+}
+
+describe('a store that held archives', () => {
+  it.each(['this', 'an earlier'])('is not created again if %s version wrote it', async (version) => {
+    const id = await backUp();
+    const { storeArchives } = sim.deps.state.archive;
+    if (version !== 'this') for (const key of storeArchives.ids()) storeArchives.delete(key);
+    await unmount('main');
+    sim.world.clearCalls();
+    expect(await run('backup', 'shop')).toMatchObject(GONE);
+    expect(sim.world.mutatingCalls()).toEqual([]);
+    expect(await run('backups', 'list')).toMatchObject(GONE);
+    expect(await readJson('backups', 'verify', id)).toMatchObject([{ fault: { code: 'ARCHIVE_STORE_GONE' } }]);
+    expect(await findCheck('archives')).toMatchObject({ ok: false });
+    expect(readdirSync(pathOf('main'))).toEqual([]);
+    renameSync(pathOf('main-disk'), pathOf('main'));
+    await backUp();
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }, { id, damagedAtMs: null }]);
+  });
+
+  it('is not confused with another one below its mount point', async () => {
+    open('stray');
+    await backUp();
+    await sim.deps.archives!.store.close();
+    open();
+    await backUp();
+    await unmount('main');
+    renameSync(pathOf('stray'), pathOf('main'));
+    expect(await run('backup', 'shop')).toMatchObject(GONE);
+  });
+
+  it('starts afresh once it is accepted, and its replica serves until then', async () => {
+    const id = await backUp();
+    await run('backups', 'replicate');
+    expect(await readJson('backups', 'accept')).toEqual({ store: null, wasGone: false });
+    await unmount('main');
+    expect((await readJson('backups', 'show', id.slice(0, 12))).id).toBe(id);
+    expect(await sim.deps.archives!.store.verify(id)).toMatchObject({ wrong: [] });
+    expect(await run('backups', 'fetch', id, '--from', 'offsite')).toMatchObject(GONE);
+    expect(await readJson('backups', 'accept')).toEqual({ store: null, wasGone: true });
+    expect(sim.deps.state.stack.lastBackups.get('shop')).toBeNull();
+    expect(await readJson('backups', 'list')).toEqual([]);
+    await backUp();
+    expect(await findCheck('archives')).toMatchObject({ ok: true });
+  });
+
+  it('may be emptied with `backups remove`', async () => {
+    await run('backups', 'remove', await backUp(), '--yes');
+    expect(await readJson('backups', 'list')).toEqual([]);
+    expect((await run('backup', 'shop')).code).toBe(0);
+  });
+
+  it('is refused as a replica too, which no backup asks', async () => {
+    await backUp();
+    await run('backups', 'replicate');
+    await unmount('offsite');
+    const { store } = sim.deps.archives!.replicas![0]!;
+    const calls = (['manifest', 'list', 'readBlob', 'hasBlob'] as const).map((name) => vi.spyOn(store, name));
+    await backUp();
+    for (const call of calls) expect(call).not.toHaveBeenCalled();
+    expect(await readJson('backups', 'replicate')).toMatchObject([{ fault: { code: 'ARCHIVE_STORE_GONE' } }]);
+    expect(await findCheck('replica offsite')).toMatchObject({ ok: false });
+    expect(existsSync(pathOf('offsite/manifests'))).toBe(false);
+    await run('backups', 'accept', '--store', 'offsite');
+    expect((await readJson('backups', 'replicate'))[0].archives).toHaveLength(2);
+  });
+
+  it.each([
+    [{ kind: 's3', region: 'eu-west-1', bucket: 'b', prefix: '/p/' }, 's3://b/p'],
+    [{ kind: 's3', url: 'https://s3.example/', bucket: 'b' }, 'https://s3.example/b/'],
+    [{ kind: 'sftp', url: 'sftp://me@nas/~/p', hostKey: 'k', password: 'p' }, 'sftp://me@nas:22/~/p'],
+  ] as const)('is recorded by its address: %j', (config, expected) => {
+    expect(formatRemoteLocation(parseStoreLocation(config, 'archives') as never)).toBe(expected);
+  });
+});
+
+describe('damage', () => {
+  const replicateDue = () => sim.run(new Replication({ deps: sim.deps, emit() {}, log() {}, signal }).runDue());
+
+  it.each([
+    ['offsite', ['--store', 'offsite'], 'replica offsite'],
+    ['main', [], 'archives'],
+  ])('in the store %s is remembered until the controller has repaired it', async (store, flags, check) => {
+    const ids = [await backUp(), await backUp()];
+    await replicateDue();
+    await damage(store, ids[0]!);
+    expect((await run('backups', 'verify', ids[0]!, ...flags)).code).toBe(1);
+    const marked = { damagedAtMs: expect.any(Number) };
+    expect(await readJson('backups', 'list', ...flags)).toMatchObject([marked, marked]);
+    expect(await findCheck(check)).toMatchObject({ ok: false });
+    await replicateDue();
+    expect(await findCheck(check)).toMatchObject({ ok: true });
+    expect((await run('backups', 'verify', ...ids, ...flags)).code).toBe(0);
+  });
+
+  it('is not inherited from an archive that only the replica still has', async () => {
+    const first = await backUp();
+    await replicateDue();
+    await damage('offsite', first);
+    await run('backups', 'verify', first, '--store', 'offsite');
+    const second = await backUp();
+    await run('backups', 'remove', first, '--yes');
+    await replicateDue();
+    expect((await run('backups', 'verify', second, '--store', 'offsite')).code).toBe(0);
+  });
+
+  it('in both stores fails the replication, without being read again', async () => {
+    const id = await backUp();
+    await replicateDue();
+    for (const store of ['main', 'offsite']) await damage(store, id);
+    await run('backups', 'verify', id);
+    expect((await run('backups', 'replicate')).code).toBe(1);
+    const verify = vi.spyOn(sim.deps.archives!.replicas![0]!.store, 'verify');
+    expect((await run('backups', 'replicate')).code).toBe(1);
+    expect(verify).not.toHaveBeenCalled();
+    expect(await findCheck('replica offsite')).toMatchObject({ ok: false });
+  });
+
+  it('is not what a store reports that cannot be read', async () => {
+    expect(() => classifyReadError(new Fault('ARCHIVE_FAILED', 'permission denied'))).toThrow();
+    const id = await backUp();
+    rmSync(pathOf('main/blobs/sha256'), { recursive: true });
+    writeFileSync(pathOf('main/blobs/sha256'), '');
+    expect(await readJson('backups', 'verify', id)).toMatchObject([{ fault: { code: 'ARCHIVE_FAILED' } }]);
+    expect(await readJson('backups', 'list')).toMatchObject([{ damagedAtMs: null }]);
+  });
+
+  it('in restic makes the next backups read their snapshots back, until one is intact', async () => {
+    let isDamaged = true;
+    const read = vi.fn(async function* () {
+      if (isDamaged) throw new Fault('ARCHIVE_DAMAGED', 'ciphertext verification failed');
+      yield Buffer.alloc(1);
+    });
+    const deps = { ...sim.deps, archives: { ...sim.deps.archives!, repository: { read } as never } };
+    const records = [{ ...payloadOf('data', ''), restic: { repository: 'a', snapshot: 'b', tree: 'c' } }];
+    const confirm = () => confirmResticPayloads(deps, 'shop', records, signal);
+    await confirm();
+    sim.deps.state.archive.resticDamagedAtMs.put('shop', 1);
+    await expect(confirm()).rejects.toMatchObject({ code: 'REPOSITORY_REFUSED' });
+    isDamaged = false;
+    await confirm();
+    await confirm();
+    expect(read).toHaveBeenCalledTimes(2);
+  });
+});
