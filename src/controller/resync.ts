@@ -53,6 +53,8 @@ export class Resync {
       this.#pendingResync = trigger;
       return this.#resyncing;
     }
+    // A loop that ends without waiting would clear `#resyncing` before it is set, and count as running for ever.
+    if (this.#scope.stop.aborted) return Promise.resolve();
     const { deps, node, headStart, onTiming } = this.#scope;
     this.#resyncing = (async () => {
       let nextTrigger: string | null = trigger;

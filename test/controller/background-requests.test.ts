@@ -175,6 +175,17 @@ describe('while a restore runs', () => {
     expect(await sim.run(stopped)).toBe('succeeded');
   });
 
+  it('a single pass that is stopped meanwhile ends with it', async () => {
+    const { sim, createController, until, blocked, open, state } = await setUp('execution');
+    const controller = createController();
+    const pass = controller.runOnce();
+    await until(() => blocked.count > 0);
+    const stopped = controller.stop();
+    open();
+    await sim.run(Promise.all([pass, stopped]));
+    expect(state()).toBe('succeeded');
+  });
+
   it('a single pass waits for it', async () => {
     const { sim, createController, until, blocked, open, state } = await setUp('execution');
     const pass = createController().runOnce();
