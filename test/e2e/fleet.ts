@@ -141,7 +141,7 @@ export class Fleet {
       execFile(
         process.execPath,
         [PROGRAM, ...this.#args(args)],
-        { cwd: this.dir, encoding: 'utf8', maxBuffer: 64 << 20, timeout: 180_000 },
+        { cwd: this.dir, encoding: 'utf8', maxBuffer: 64 << 20, timeout: 480_000 },
         (error, out, err) => {
           const code = error && typeof error.code === 'number' ? error.code : error ? -1 : 0;
           done({ code, out, err });

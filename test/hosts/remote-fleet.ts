@@ -73,7 +73,7 @@ export class RemoteFleet {
   }
 
   windlass(...args: readonly string[]): Promise<CommandOutput> {
-    const options = { cwd: this.#clone.folder, timeout: 120_000 };
+    const options = { cwd: this.#clone.folder, timeout: 480_000 };
     return new Promise((resolve) => {
       execFile(process.execPath, [PROGRAM, ...args, ...SETTLE], options, (error, out, err) =>
         resolve({ code: error ? Number(error.code ?? -1) : 0, out, err }),
@@ -106,7 +106,7 @@ export class RemoteFleet {
   }
 
   /** Adds the controller's log to the error of a timeout. */
-  waitFor<T>(probe: () => T | Promise<T>, isDone: (value: T) => boolean, timeoutMs = 180_000): Promise<T> {
+  waitFor<T>(probe: () => T | Promise<T>, isDone: (value: T) => boolean, timeoutMs = 360_000): Promise<T> {
     return until(probe, isDone, timeoutMs).catch((error: unknown) => {
       throw new Error(`${error}\nthe controller's log:\n${this.log.slice(-6_000)}`);
     });

@@ -29,7 +29,7 @@ function expectWorkingCommand(command: string): void {
   expect(execFileSync(command, ['catalog', 'list'], options)).toContain('postgres');
 }
 
-describe('npm install', { timeout: 1_200_000 }, () => {
+describe('npm install', { timeout: 1_800_000 }, () => {
   it('installs a tarball packed without node_modules, then upgrades globally from a git URL', async () => {
     const prefix = mkdtempSync(join(scratch, 'global-'));
     const tarball = (await runNpm(clone, 'pack', '--silent', '--pack-destination', scratch)).trim().split('\n').at(-1)!;

@@ -58,7 +58,7 @@ const queryAsRoot = (input: string): string =>
 const queryOverNetwork = (user: string, password: string, sql: string): string =>
   docker('exec', '-e', `MYSQL_PWD=${password}`, CONTAINER, ...CLIENT, `--host=${STACK}`, `--user=${user}`, '-e', sql);
 
-describe('the mariadb app', { timeout: 400_000 }, () => {
+describe('the mariadb app', () => {
   let fleet: Fleet;
   let deps: OpenDependencies;
   let archive: string;

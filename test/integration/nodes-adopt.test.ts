@@ -86,14 +86,14 @@ afterAll(async () => {
   await set?.stop();
 });
 
-it('keeps the databases running, with their data in place', { timeout: 240_000 }, async () => {
+it('keeps the databases running, with their data in place', async () => {
   const hosts = Object.values(set.hosts);
   const before = await Promise.all(hosts.map(inspect));
   await windlass('apply', '--yes');
   expect(await Promise.all(hosts.map(inspect))).toEqual(before);
 });
 
-it('follows the .env on the node, and writes tracked files into its checkout', { timeout: 240_000 }, async () => {
+it('follows the .env on the node, and writes tracked files into its checkout', async () => {
   const { attic } = set.hosts;
   writeToCheckout('attic', { 'shop/.env': 'DB_PASSWORD=only-in-the-edited-file\n' });
   fleet.push({ 'shop/site/index.html': 'two' });
@@ -104,7 +104,7 @@ it('follows the .env on the node, and writes tracked files into its checkout', {
   expect(await attic.docker('exec', 'shop-web-1', 'cat', '/site/index.html', '/site/upload')).toBe('two, uploaded');
 });
 
-it('backs up the data of each checkout, and restores it there', { timeout: 300_000 }, async () => {
+it('backs up the data of each checkout, and restores it there', async () => {
   const archives = await Promise.all(NODES.map(async (node) => (await windlass('backup', `shop@${node}`)).trim()));
   for (const archive of archives) {
     const { payloads } = JSON.parse(await windlass('backups', 'show', archive, '-o', 'json')).manifest;

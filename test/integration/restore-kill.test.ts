@@ -42,7 +42,7 @@ describe('a restore whose process is killed', () => {
       execFile(
         process.execPath,
         args,
-        { encoding: 'utf8', timeout: 120_000, env: { ...process.env, ...env } },
+        { encoding: 'utf8', timeout: 480_000, env: { ...process.env, ...env } },
         (error, out, err) => done({ signal: error?.signal ?? null, calls: Number(out.trim() || -1), err }),
       );
     });

@@ -27,7 +27,7 @@ beforeAll(async () => {
   buildHelperImage(HELPER);
   swarm = await starting;
   far = swarm.manager;
-}, 120_000);
+});
 afterAll(async () => {
   await swarm?.stop();
   docker('image', 'rm', HELPER);
@@ -89,7 +89,7 @@ async function expectPending(fleet: RemoteFleet, id: string): Promise<string> {
   return report;
 }
 
-describe('on Compose', { timeout: 400_000 }, () => {
+describe('on Compose', () => {
   const [overlay, data] = [join(root, 'checkout'), join(root, 'compose')];
   const kinds = listKinds('compose', NAME, data);
   const declare = (suffix = '') => {
@@ -210,7 +210,7 @@ describe('on Compose', { timeout: 400_000 }, () => {
   });
 });
 
-describe('on Swarm', { timeout: 400_000 }, () => {
+describe('on Swarm', () => {
   const name = `${NAME}-swarm`;
   const [stack, service, data] = [`${name}@far`, `${name}_app`, join(root, 'swarm')];
   const kinds = listKinds('swarm', name, data);

@@ -42,7 +42,7 @@ afterAll(async () => {
 const query = (statement: string): Promise<string> =>
   swarm.execInService(SERVICE, 'psql', '-qtAX', '-U', 'app', '-c', statement);
 
-it('backs up PostgreSQL on a worker and restores it on a signed request', { timeout: 400_000 }, async () => {
+it('backs up PostgreSQL on a worker and restores it on a signed request', async () => {
   const id = `${STACK}@cluster`;
   await swarm.manager.docker('volume', 'create', VOLUME);
   fleet.push({

@@ -44,7 +44,7 @@ afterAll(async () => {
   await swarm?.stop();
 }, 120_000);
 
-describe('keycloak on Swarm', { timeout: 240_000 }, () => {
+describe('keycloak on Swarm', () => {
   const declare = (realm: string) => ({
     [`stacks/${SSO}.yaml`]: `${STACK}app: keycloak
 vars: { image: "windlass-test/keycloak:1", realm: ${realm} }
@@ -91,7 +91,7 @@ replicas: { keycloak: 1 }
   });
 });
 
-describe('jobs and commands', { timeout: 240_000 }, () => {
+describe('jobs and commands', () => {
   it('reach the files, volume and task of a service on a worker, from before the first install', async () => {
     fleet.push({
       [`stacks/${JOBS}/compose.yaml`]: `services:

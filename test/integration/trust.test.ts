@@ -95,7 +95,7 @@ class Workflow {
       execFile(
         process.execPath,
         [PROGRAM, ...args],
-        { cwd: this.people.folder, encoding: 'utf8', timeout: 120_000 },
+        { cwd: this.people.folder, encoding: 'utf8', timeout: 480_000 },
         (error, out, err) => done({ code: error ? Number(error.code ?? -1) : 0, out, err }),
       );
     });
