@@ -16,6 +16,7 @@ import { run } from '../adapters/process/run.ts';
 import { openLedger } from '../adapters/sqlite/ledger.ts';
 import { openStore } from '../adapters/sqlite/store.ts';
 import { Fault } from '../core/fault.ts';
+import { findCommitUrlPrefix } from '../core/forge/address.ts';
 import type { ReceiverSettings } from '../core/notify/receiver-settings.ts';
 import type { Dependencies } from '../operations/dependencies.ts';
 import { listTrackedPaths } from '../operations/mounted-files/tracked-paths.ts';
@@ -117,6 +118,7 @@ export async function openDependencies(options: DependencyOptions): Promise<Open
       ...(options.hostAccess && { hostAccess: options.hostAccess }),
       hostRoots: options.archives?.hostRoots ?? [],
       ...(options.publicUrl !== undefined && { publicUrl: options.publicUrl }),
+      commitUrlPrefix: findCommitUrlPrefix(options.source.url, options.forge),
       owner: OWNER,
       hasEnded,
     },

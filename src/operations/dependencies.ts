@@ -47,6 +47,8 @@ export interface Settings {
   readonly hostRoots?: readonly string[];
   /** The address of the dashboard, for the links in notifications. */
   readonly publicUrl?: string;
+  /** Followed by a commit's ID, it is the address of that commit on the forge. */
+  readonly commitUrlPrefix?: string | null;
   /** Identifies this host and process as the owner of a lease. Lock errors show it. */
   readonly owner: string;
   /** Whether the process that owns a lease is known to have exited. This is always false for another host. */

@@ -3,11 +3,13 @@
 import { ignoreFault } from '../../core/fault.ts';
 import { listDeclaredDependencies } from '../../core/plan/dependencies.ts';
 import type { LoadedStack } from '../../core/spec/loaded.ts';
+import type { CommitSummary } from '../../core/state/revision.ts';
 import type { Condition } from '../../core/status/condition.ts';
 import { findProblem, type StackProblem } from '../../core/status/next-step.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { findUnrestoredReplicas } from '../../operations/hooks/unfinished-work.ts';
 import { readCurrentFleet } from '../../operations/source/current-fleet.ts';
+import { findLastChange, listImageChanges, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
 import { withLiveState } from './status.ts';
@@ -21,7 +23,13 @@ export interface RelatedStack {
 
 export interface StackOverview extends StackInput {
   /** The deployed commit. Null if the stack was never deployed, or if the commit cannot be read. */
-  readonly commit: { readonly id: string; readonly subject: string; readonly author: string } | null;
+  readonly commit: CommitSummary | null;
+  /** The last commit that changed the deployed version of the stack. It may be older than `commit`. */
+  readonly change: CommitSummary | null;
+  /** The commit that changed the stack since, while that change fails, waits or is rolled back. */
+  readonly pendingChange: CommitSummary | null;
+  /** The images that the last deploy replaced without a commit, each as `IMAGE: OLD → NEW`. */
+  readonly imageChanges: readonly string[];
   readonly problem: StackProblem | null;
   /** Null if the stack's declaration is invalid, absent or cannot be read. */
   readonly dependencies: readonly RelatedStack[] | null;
@@ -41,19 +49,31 @@ function listRelations(stack: LoadedStack): ReadonlyMap<string, readonly string[
 
 /** Throws NOT_FOUND for an unknown stack. */
 export async function getOverview(ctx: OperationContext, { stack }: StackInput): Promise<StackOverview> {
-  const { store, source } = ctx.deps;
+  const { deps } = ctx;
+  const { store } = deps;
   const applied = store.applied(stack);
   if (!applied && store.conditions(stack).length === 0) await requireStack(ctx, stack);
   // The stored status must be shown even if git cannot be read.
-  const commit = applied && (await source.commit(applied.revision).catch(ignoreFault));
-  const stacks = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet.stacks;
+  const commit = applied && (await summarizeCommit(deps, applied.revision));
+  const fleet = (await readCurrentFleet(ctx).catch(ignoreFault))?.fleet;
+  const stacks = fleet?.stacks;
+  const change = applied && (await findLastChange(deps, fleet, stack, applied.revision));
+  const unready = store.conditions(stack).find(({ type, status }) => type === 'Ready' && status !== 'True');
+  // A stack that only fails to run has nothing pending, whatever else has been committed since its deploy.
+  const isDeployed = unready?.reason === 'Unhealthy' || unready?.reason === 'CrashLoop';
+  const isDeploying = (store.attempt(stack)?.operation ?? 'heal') !== 'heal';
+  const newest =
+    unready && (isDeploying || !isDeployed) ? await findLastChange(deps, fleet, stack, unready.revision) : null;
   const unrestored = findUnrestoredReplicas(ctx);
   const readConditions = (name: string) => withLiveState(ctx, name, store.conditions(name), unrestored);
   const relate = (name: string, via: readonly string[]) => ({ stack: name, via, conditions: readConditions(name) });
   const declared = stacks?.get(stack);
   return {
     stack,
-    commit: commit && { id: commit.id, subject: commit.subject, author: commit.author },
+    commit,
+    change,
+    pendingChange: newest?.id === change?.id ? null : newest,
+    imageChanges: listImageChanges(deps, stack),
     problem: findProblem(stack, readConditions(stack), store.attempt(stack)?.lastFault?.code),
     dependencies: declared ? [...listRelations(declared)].map(([name, via]) => relate(name, via)) : null,
     dependents: stacks

@@ -7,9 +7,13 @@ import type { PublishedPort } from '../../core/state/desired.ts';
 import type { ObservedContainer } from '../../core/state/observed.ts';
 import type { RuntimeKind } from '../../core/state/placement.ts';
 import { getNodeName } from '../../core/state/stack-id.ts';
-import { listServices, reportService } from '../../core/swarm/service-report.ts';
+import type { ObservedSwarm } from '../../core/swarm/objects.ts';
+import { hasFailed } from '../../core/swarm/replicas.ts';
+import { getSlot, listServices, reportService } from '../../core/swarm/service-report.ts';
+import { hasEnded } from '../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { withNodeTimeout } from '../../operations/reconcile/node-data.ts';
+import { readHealthChecks } from '../../operations/reconcile/read-health-checks.ts';
 import { findInInventory } from '../../state/inventory.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from './lookup.ts';
@@ -22,6 +26,12 @@ export interface ServiceInstance {
   readonly state: string;
   readonly health: ObservedContainer['health'];
   readonly exitCode: number | null;
+  /** Whether the kernel killed it for lack of memory. Swarm does not tell. */
+  readonly oomKilled: boolean;
+  /** How often its restart policy has restarted it. For a task, the failed tasks of its slot that Swarm still lists. */
+  readonly restartCount: number;
+  /** What the health check of an unhealthy container printed, redacted and shortened. It may have several lines. */
+  readonly healthCheck: string | null;
   readonly image: string;
   /** The host name of the Swarm node that runs a task. */
   readonly swarmNode: string | null;
@@ -54,18 +64,35 @@ export interface StackServices extends StackInput {
 type LiveService = Pick<ServiceStatus, 'name' | 'image' | 'running' | 'instances'> & { readonly replicas?: number };
 
 async function observeCompose(ctx: OperationContext, applied: Applied): Promise<readonly LiveService[]> {
-  const containers = listProjectContainers(await ctx.observer.observeFor(applied), applied.project)
+  const containers = listProjectContainers(await ctx.observer.observeFor(applied, [applied.project]), applied.project)
     .filter(({ service }) => service !== '')
     .toSorted((a, b) => a.number - b.number);
+  const healthChecks = await readHealthChecks(ctx, applied.stack, containers);
   return [...Map.groupBy(containers, ({ service }) => service)].map(([name, members]) => ({
     name,
     image: members[0]?.image ?? '',
     running: members.filter(({ state }) => state === 'running').length,
     instances: members.map(({ id, name, state, health, exitCode, image, createdAtMs, ports, detail }) => {
       const error = detail?.oomKilled ? 'killed for running out of memory' : detail?.error || null;
-      return { id, name, state, health, exitCode, image, swarmNode: null, createdAtMs, ports, error };
+      const causes = {
+        oomKilled: detail?.oomKilled ?? false,
+        restartCount: detail?.restartCount ?? 0,
+        healthCheck: healthChecks.get(id) ?? null,
+      };
+      return { id, name, state, health, exitCode, ...causes, image, swarmNode: null, createdAtMs, ports, error };
     }),
   }));
+}
+
+function readTaskCauses({ tasks }: ObservedSwarm, id: string) {
+  const task = tasks.find(({ ID }) => ID === id);
+  const slot = tasks.filter((other) => other.ServiceID === task?.ServiceID && getSlot(other) === getSlot(task));
+  return {
+    exitCode: task && hasEnded(task) ? (task.Status.ContainerStatus?.ExitCode ?? null) : null,
+    oomKilled: false,
+    restartCount: slot.filter((other) => other !== task && hasFailed(other)).length,
+    healthCheck: null,
+  };
 }
 
 async function observeSwarm(ctx: OperationContext, { project }: Applied): Promise<readonly LiveService[]> {
@@ -82,7 +109,7 @@ async function observeSwarm(ctx: OperationContext, { project }: Applied): Promis
         name,
         state,
         health: 'none',
-        exitCode: null,
+        ...readTaskCauses(swarm, id),
         image,
         swarmNode: node,
         createdAtMs: null,

@@ -1,12 +1,18 @@
 // Formats a fault: its code and message, data fields, last log lines and help.
+import { oneLine } from '../../core/escape-text.ts';
 import type { Fault } from '../../core/fault.ts';
 import type { Painter } from '../io.ts';
 
 /** The width of the label column in an error's detail rows. */
 export const LABEL_WIDTH = 8;
 
+export const formatHealthCheck = (output: string): readonly string[] => [
+  'the health check printed:',
+  ...output.split(/\r?\n/).map((line) => `| ${oneLine(line)}`),
+];
+
 export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Record<string, string>> = {}): string {
-  const { log, ...data } = fault.data;
+  const { log, healthCheck, ...data } = fault.data;
   const rows = Object.entries({ ...extraFields, ...data }).filter(([, value]) => value !== '' && value !== null);
   return [
     `${io.paint('red', `error[${fault.code}]`)}: ${fault.message.trimEnd()}`,
@@ -14,6 +20,7 @@ export function formatFault(io: Painter, fault: Fault, extraFields: Readonly<Rec
       ([key, value]) => `  ${key.padEnd(LABEL_WIDTH)} ${Array.isArray(value) ? value.join(', ') : String(value)}`,
     ),
     ...(Array.isArray(log) ? log.map((line) => `  ${io.paint('dim', '|')} ${line}`) : []),
+    ...(typeof healthCheck === 'string' ? formatHealthCheck(healthCheck).map((line) => `  ${line}`) : []),
     `  ${'help'.padEnd(LABEL_WIDTH)} ${fault.help}`,
   ].join('\n');
 }

@@ -88,6 +88,14 @@ export function buildCompareUrl({ kind, url, repository }: ForgeAddress, base: s
   return `${url}/${repository}/compare/${encode(base)}...${encode(head)}${kind === 'github' ? '?expand=1' : ''}`;
 }
 
+/** Returns the URL to which a commit's ID is appended to get its web page. Null if the kind of forge is not known. */
+export function findCommitUrlPrefix(remoteUrl: string, configured?: ForgeAddress): string | null {
+  const kind = findPublicForgeKind(parseRemote(remoteUrl)?.origin ?? '');
+  const address = configured ?? (kind && resolveForgeAddress(kind, remoteUrl));
+  if (!address || 'problem' in address) return null;
+  return `${address.url}/${address.repository}${address.kind === 'gitlab' ? '/-' : ''}/commit/`;
+}
+
 function deriveUrl(kind: ForgeKind, remote: RemoteLocation, repository: string | undefined): string {
   // On GitLab, a sub-path cannot be told from a group unless the repository's path is given.
   const depth = kind === 'gitlab' ? splitPath(repository ?? '').length : 2;

@@ -14,6 +14,8 @@ export interface Applied extends Placement {
   /** The source of the revision, which a rollback needs to render it again. */
   readonly source: string;
   readonly revision: string;
+  /** The revision that first had this desired state, if a heal or an image update has recorded a later one since. */
+  readonly firstRevision?: string;
   readonly atMs: number;
   /** By service, the ID of its image. An older record holds what the tag pointed to at deploy time. */
   readonly imageIds: Readonly<Record<string, string>>;

@@ -23,6 +23,8 @@ export interface ContainerDetail {
   readonly finishedAt: string;
   readonly restartCount: number;
   readonly oomKilled: boolean;
+  /** What the last health check printed, if it failed. Like a log, it is not redacted. */
+  readonly healthCheck?: string;
   /** The engine removes the container when it stops, as after `docker run --rm`. */
   readonly autoRemove?: true;
   /** By target, the subpaths of the volumes that are mounted only in part. Absent if there are none. */

@@ -15,6 +15,21 @@ export interface Revision {
   readonly signer: string | null;
 }
 
+/** Names a commit for people. The subject and author are one line each, and must be shown as text. */
+export interface CommitSummary {
+  readonly id: string;
+  readonly subject: string;
+  readonly author: string;
+  /** The commit's page on the forge. Null unless the settings name a forge, or the source is on a well-known one. */
+  readonly url: string | null;
+}
+
+/** Formats the subject and the author's name, such as `Raise the cache size (Cleo Coder)`. */
+export function formatCommit({ subject, author }: Pick<CommitSummary, 'subject' | 'author'>): string {
+  const name = author.replace(/\s*<[^<>]*>$/, '');
+  return name === '' ? subject : `${subject} (${name})`;
+}
+
 /** Formats a revision for display, such as `main@4be1c2d`. */
 export function formatRevision(revision: { readonly ref: string; readonly commit: string }): string {
   return `${revision.ref.replace(/^refs\/(heads|tags)\//, '')}@${revision.commit.slice(0, 7)}`;

@@ -83,6 +83,8 @@ export interface RunRecord {
   readonly outcome: 'running' | 'succeeded' | 'failed' | 'cancelled' | 'superseded' | 'interrupted';
   readonly message: string;
   readonly changes: readonly string[];
+  /** What the health check printed that made the run fail, redacted. It may have several lines. */
+  readonly healthCheck?: string;
   /** The hook phases that ran, in order. Absent if none ran. */
   readonly hooks?: readonly HookRecord[];
 }

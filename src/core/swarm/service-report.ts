@@ -52,7 +52,7 @@ export const listActiveTasks = (swarm: ObservedSwarm, service: SwarmService): re
 
 const isWanted = ({ DesiredState }: SwarmTask): boolean => DesiredState !== 'shutdown' && DesiredState !== 'remove';
 
-const getSlot = ({ Slot, NodeID }: SwarmTask): string => String(Slot || (NodeID ?? ''));
+export const getSlot = ({ Slot, NodeID }: SwarmTask): string => String(Slot || (NodeID ?? ''));
 
 export const getTaskName = ({ Spec }: SwarmService, task: SwarmTask): string =>
   `${Spec.Name}.${getSlot(task)}.${task.ID}`;

@@ -153,6 +153,8 @@ async function runDeploy(options: DeployOptions): Promise<DeployOutcome> {
           : new Fault('CANCELLED', 'cancelled before the deploy finished', { cause: error })
         : failed;
       failures.set(stack, fault);
+      const { healthCheck } = fault.data;
+      if (typeof healthCheck === 'string') runs.get(stack)?.update({ healthCheck });
       const attempt = store.attempt(stack);
       const message = deps.redact(fault.message);
       // On a full disk either write may fail, so try both.

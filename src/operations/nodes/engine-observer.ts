@@ -85,8 +85,8 @@ export class EngineObserver {
   }
 
   /** Observes the node for one stack, and throws unless its half of the node was read. The other half may look empty. */
-  async observeFor(stack: Placement): Promise<ObservedIndex> {
-    const known = await this.observe('known');
+  async observeFor(stack: Placement, inspect: InspectScope = 'known'): Promise<ObservedIndex> {
+    const known = await this.observe(inspect);
     const index = stack.runtime === 'swarm' ? await this.includeSwarm(known) : known;
     const fault = findObservationFault(index.observed, stack);
     if (fault) throw fault;

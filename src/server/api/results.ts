@@ -13,11 +13,12 @@ import type { ArchiveDetailsJson, DiffDetailsJson, PlanDetailsJson } from '../..
 import type { RequestView } from '../../app/requests/list.ts';
 import type { RequestReviews } from '../../app/requests/review.ts';
 import type { StackStatus } from '../../app/stacks/details.ts';
+import type { RunSummary } from '../../app/stacks/history.ts';
 import type { ResumeResult, Suspension } from '../../app/stacks/holds.ts';
 import type { ContainerLogLine } from '../../app/stacks/logs.ts';
 import type { StackSummary } from '../../app/stacks/status.ts';
 import type { MountedFilesDiff } from '../../core/diff/file-diff.ts';
-import type { RunRecord, StackEvent } from '../../core/status/event.ts';
+import type { StackEvent } from '../../core/status/event.ts';
 import type { ErrorBody } from '../errors.ts';
 
 type ResultOf<Method extends (...args: never[]) => unknown> = Awaited<ReturnType<Method>>;
@@ -43,8 +44,8 @@ export interface ApiResults {
   planStack: PlanResult;
   diffStack: DiffResult;
   diffStackFiles: MountedFilesDiff | null;
-  listRuns: readonly RunRecord[];
-  listStackRuns: readonly RunRecord[];
+  listRuns: readonly RunSummary[];
+  listStackRuns: readonly RunSummary[];
   listHooks: readonly PhaseActions[];
   getHookGraph: ResultOf<App['hooks']['graph']>;
   getHookLog: ResultOf<App['hooks']['logs']>;

@@ -60,7 +60,14 @@ export interface ApiImage {
 export interface ApiInspect {
   readonly Id: string;
   readonly RestartCount?: number;
-  readonly State?: { StartedAt?: string; FinishedAt?: string; OOMKilled?: boolean; Error?: string; Status?: string };
+  readonly State?: {
+    StartedAt?: string;
+    FinishedAt?: string;
+    OOMKilled?: boolean;
+    Error?: string;
+    Status?: string;
+    Health?: { Log?: readonly { ExitCode?: number; Output?: string }[] | null } | null;
+  };
   readonly Config?: { Tty?: boolean };
   readonly HostConfig?: {
     Memory?: number;
@@ -197,6 +204,7 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
   const subpaths = (api.HostConfig?.Mounts ?? []).flatMap(({ Target, VolumeOptions }) =>
     VolumeOptions?.Subpath ? [[Target, VolumeOptions.Subpath]] : [],
   );
+  const lastCheck = api.State?.Health?.Log?.at(-1);
   return {
     resources: toResources(api),
     aliases,
@@ -206,6 +214,9 @@ export function toContainerDetail(api: ApiInspect): ContainerDetail {
     finishedAt: api.State?.FinishedAt ?? '',
     restartCount: api.RestartCount ?? 0,
     oomKilled: api.State?.OOMKilled ?? false,
+    ...(lastCheck?.ExitCode
+      ? { healthCheck: lastCheck.Output?.trim() || `exit code ${lastCheck.ExitCode}, no output` }
+      : {}),
     error: api.State?.Error ?? '',
     ...(api.HostConfig?.AutoRemove ? { autoRemove: true } : {}),
     ...(subpaths.length > 0 ? { subpaths: Object.fromEntries(subpaths) } : {}),

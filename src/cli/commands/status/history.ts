@@ -1,8 +1,10 @@
 // `windlass history`: lists the runs of one or all stacks, newest first.
 
+import type { RunSummary } from '../../../app/stacks/history.ts';
 import { oneLine } from '../../../core/escape-text.ts';
 import { plural } from '../../../core/plural.ts';
 import { parseRequestTrigger } from '../../../core/request/run-trigger.ts';
+import { formatCommit } from '../../../core/state/revision.ts';
 import type { RunRecord } from '../../../core/status/event.ts';
 import { formatAge } from '../../../core/status/format-condition.ts';
 import { type Command, countFlag } from '../../command.ts';
@@ -39,12 +41,23 @@ export const command: Command = {
           ]),
           io.width,
         ) +
+          formatCommits(runs) +
           // Details are shown only for a single stack, to keep the full list readable.
           (args[0] === undefined ? '' : `${formatRequestPlans(runs)}${formatFailedHooks(io, args[0], runs)}`),
       );
     return 0;
   },
 };
+
+/** A table cuts long lines, so each revision is explained once below it. */
+function formatCommits(runs: readonly RunSummary[]): string {
+  const lines = runs.flatMap(({ revision, commit }) => {
+    if (!commit) return [];
+    const origin = commit.id === revision ? '' : `changed in ${commit.id.slice(0, 7)}: `;
+    return `${revision.slice(0, 7)}  ${origin}${oneLine(formatCommit(commit))}`;
+  });
+  return lines.length === 0 ? '' : `\n\n${[...new Set(lines)].join('\n')}`;
+}
 
 /** Formats the plans of runs that a request triggered, because they record what happened to the data. */
 function formatRequestPlans(runs: readonly RunRecord[]): string {

@@ -28,12 +28,16 @@ export function buildAppliedRecord(
   const images = runtime.observeImages(evaluated);
   const anonymousVolumes =
     evaluated.stack.node === LOCAL_NODE || desired.swarm ? [] : listAnonymousVolumes(evaluated.index, desired.project);
+  const { commit } = evaluated.snapshot.revision;
+  const before = run.deps.store.applied(evaluated.name);
+  const firstRevision = before?.desired.digest === desired.digest ? (before.firstRevision ?? before.revision) : commit;
   return {
     stack: evaluated.name,
     project: desired.project,
     desired,
     source: evaluated.snapshot.revision.source,
-    revision: evaluated.snapshot.revision.commit,
+    revision: commit,
+    ...(firstRevision === commit ? {} : { firstRevision }),
     atMs: run.deps.clock.nowMs(),
     imageIds: Object.fromEntries(desired.services.map((service) => [service.name, images[service.name]?.id ?? ''])),
     images,

@@ -7,7 +7,8 @@ import type { Health, HealthProblem } from '../../../core/status/health.ts';
 import { planKey } from '../../../engine/cache.ts';
 import type { Step } from '../../../engine/step.ts';
 import { hasImageUpdates } from '../../images/stack-images.ts';
-import type { StackRuntime } from '../../runtime/stack-runtime.ts';
+import type { EvaluatedStack } from '../../resolve/evaluated-stack.ts';
+import { formatHealthCheck } from '../../runtime/health-check-output.ts';
 import { confirmStorage } from '../../storage/track-storage.ts';
 import { type DeployRun, type DeployTarget, getEvaluation, refreshHealth } from '../deploy-run.ts';
 import { createWaitReporter } from '../report-waiting.ts';
@@ -61,7 +62,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
         confirmStorage(run.deps, evaluated);
         const health = assessHealth(evaluated);
         const now = clock.nowMs();
-        if (health.state === 'failed') throw await createHealthFault(runtime, health.problems);
+        if (health.state === 'failed') throw await createHealthFault(run, evaluated, health.problems);
         if ((health.progress ?? 0) > progress) {
           progress = health.progress ?? 0;
           deadline = now + timeoutMs;
@@ -78,7 +79,7 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
           healthySinceMs = null;
           samples = 0;
         }
-        if (now >= deadline) throw await createHealthFault(runtime, health.problems);
+        if (now >= deadline) throw await createHealthFault(run, evaluated, health.problems);
         await clock.sleep(Math.min(intervalMs, Math.max(10, deadline - now)), signal).catch(() => {
           ctx.signal.throwIfAborted();
         });
@@ -88,7 +89,11 @@ export function settle(run: DeployRun, getTimeout: (stack: string) => number): S
   };
 }
 
-async function createHealthFault(runtime: StackRuntime, problems: readonly HealthProblem[]): Promise<Fault> {
+async function createHealthFault(
+  run: DeployRun,
+  { stack, index }: EvaluatedStack,
+  problems: readonly HealthProblem[],
+): Promise<Fault> {
   // A halted update and a failed one-shot come first, because their codes limit the retries.
   const worst =
     problems.find(({ code }) => code === 'UPDATE_ROLLED_BACK' || code === 'UPDATE_PAUSED') ??
@@ -96,8 +101,14 @@ async function createHealthFault(runtime: StackRuntime, problems: readonly Healt
     problems.find(({ code }) => code !== 'SETTLE_TIMEOUT') ??
     problems[0];
   if (!worst) return new Fault('SETTLE_TIMEOUT', 'the stack did not settle in time');
-  const tail = await runtime.readLogTail(worst);
+  const tail = await run.ctx.runtimeFor(stack).readLogTail(worst);
+  const container = worst.containerId && index.observed.containers.find(({ id }) => id === worst.containerId);
+  const healthCheck = container && formatHealthCheck(run.deps, container);
   return new Fault(worst.code, problems.map((problem) => problem.message).join('; '), {
-    data: { service: worst.service, ...(tail.length > 0 ? { log: tail } : {}) },
+    data: {
+      service: worst.service,
+      ...(tail.length > 0 ? { log: tail } : {}),
+      ...(healthCheck ? { healthCheck } : {}),
+    },
   });
 }

@@ -4,6 +4,7 @@
 import { createSupersededFault } from '../../../core/async/superseded.ts';
 import { Fault, type FaultCode } from '../../../core/fault.ts';
 import type { ObservedContainer } from '../../../core/state/observed.ts';
+import { formatHealthCheck } from '../health-check-output.ts';
 import { readLogTail } from '../log-tail.ts';
 import type { ConvergeRun } from './converge-run.ts';
 
@@ -14,12 +15,19 @@ const hasExited = ({ state }: ObservedContainer): boolean => state === 'exited' 
 export async function createContainerFault(
   run: Pick<ConvergeRun, 'deps'>,
   code: FaultCode,
-  { id, service, exitCode }: ObservedContainer,
+  container: ObservedContainer,
   problem: string,
 ): Promise<Fault> {
+  const { id, service, exitCode } = container;
+  const healthCheck = formatHealthCheck(run.deps, container);
   const log = await readLogTail(run.deps, id);
   return new Fault(code, `service ${service} ${problem}`, {
-    data: { service, ...(exitCode === null ? {} : { exitCode }), ...(log.length > 0 ? { log } : {}) },
+    data: {
+      service,
+      ...(exitCode === null ? {} : { exitCode }),
+      ...(log.length > 0 ? { log } : {}),
+      ...(healthCheck ? { healthCheck } : {}),
+    },
   });
 }
 

@@ -1,0 +1,15 @@
+// Prepares the output of a health check for display. It is outside text, and may hold secrets as a log does.
+import type { ObservedContainer } from '../../core/state/observed.ts';
+import type { Dependencies } from '../dependencies.ts';
+
+const MAX_LENGTH = 1_000;
+
+/** The caller must have resolved the stack in this process, so that its secrets are known. The end of a long text is kept. */
+export function formatHealthCheck(
+  { redact }: Pick<Dependencies, 'redact'>,
+  { detail }: ObservedContainer,
+): string | null {
+  if (detail?.healthCheck === undefined) return null;
+  const text = redact(detail.healthCheck);
+  return text.length > MAX_LENGTH ? `…${text.slice(1 - MAX_LENGTH).toWellFormed()}` : text;
+}

@@ -1,0 +1,68 @@
+// Which commit is named as the last change of a stack.
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { App } from '../../../src/app/app.ts';
+import { findCommitUrlPrefix } from '../../../src/core/forge/address.ts';
+import { findLastChange } from '../../../src/operations/source/last-change.ts';
+import { SimEnvironment } from '../../sim/sim-environment.ts';
+
+let sim: SimEnvironment;
+beforeEach(() => {
+  sim = new SimEnvironment();
+});
+afterEach(() => sim.dispose());
+
+const shop = (tag: string) => ({
+  'stacks/shop/compose.yaml': `services: { web: { image: "windlass-test/web:${tag}", volumes: ["../../shared:/shared:ro"] } }`,
+});
+const FLEET = 'apiVersion: windlass/v1\nkind: Fleet\n';
+const install = () => sim.source.push({ ...shop('1'), 'shared/a': '1', 'stacks/shop/note': '' });
+
+async function find(revision: string) {
+  return (await findLastChange(sim.deps, (await sim.ctx.reader.read(revision)).fleet, 'shop', revision))?.id;
+}
+
+it.each([
+  ['its Compose file', shop('2')],
+  ['a file that it mounts from another folder', { 'shared/a': '2' }],
+  ['a file that is gone from its folder', { 'stacks/shop/note': null }],
+  ['its Compose file, into an invalid one', { 'stacks/shop/compose.yaml': 'services: [' }],
+  ['fleet.yaml', { 'fleet.yaml': FLEET }],
+])('passes over later commits to the one that changed %s', async (_, files) => {
+  install();
+  const change = sim.source.push(files);
+  sim.source.push({ 'stacks/blog/compose.yaml': 'services: { web: { image: "windlass-test/web:1" } }' });
+  expect(await find(sim.source.push({ 'README.md': 'text' }))).toBe(change);
+});
+
+it('follows a merge to the commit that brought the change', async () => {
+  const base = install();
+  const main = sim.source.push({ 'README.md': 'text' });
+  const branch = sim.source.push(shop('2'), [base]);
+  expect(await find(sim.source.push({}, [main, branch]))).toBe(branch);
+});
+
+it('names the same commit in the history and the overview, also after a heal at a later one', async () => {
+  Object.assign(sim.deps.settings, { commitUrlPrefix: 'https://git.example/fleet/commit/' });
+  const id = install();
+  sim.source.push({ 'README.md': 'text' });
+  await sim.apply();
+  sim.source.push({ 'fleet.yaml': FLEET });
+  sim.world.remove('shop-web-1');
+  await sim.apply();
+  const app = new App(sim.deps);
+  const commit = {
+    id,
+    subject: 'change',
+    author: 'Test <test@example.org>',
+    url: `https://git.example/fleet/commit/${id}`,
+  };
+  expect(await app.stacks.history({ limit: 5 })).toMatchObject([{ commit }, { commit }]);
+  expect(await app.stacks.overview({ stack: 'shop' })).toMatchObject({ change: commit, pendingChange: null });
+});
+
+it.each([
+  ['git@github.com:acme/fleet.git', 'https://github.com/acme/fleet/commit/'],
+  ['https://user:token@gitlab.com/acme/ops/fleet.git', 'https://gitlab.com/acme/ops/fleet/-/commit/'],
+  ['https://git.example/acme/fleet.git', null],
+  ['/srv/fleet', null],
+])('links the commits of %s below %s', (remote, prefix) => expect(findCommitUrlPrefix(remote)).toBe(prefix));
