@@ -29,6 +29,7 @@ import { acceptEngine } from './nodes/accept.ts';
 import { listNodes } from './nodes/list.ts';
 import { inspectHost } from './published/inspect-host.ts';
 import { thenPublish } from './published/republish.ts';
+import { countRequests } from './requests/count.ts';
 import { listRequests } from './requests/list.ts';
 import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
@@ -49,6 +50,7 @@ import { saveValues } from './stacks/save-values.ts';
 import { listStackServices } from './stacks/services.ts';
 import { listStacks } from './stacks/status.ts';
 import { traceContainers } from './stacks/trace.ts';
+import { measureUsage } from './stacks/usage.ts';
 import { validateFleet } from './stacks/validate.ts';
 import { waitForStack } from './stacks/wait.ts';
 import { findController } from './system/controller-link.ts';
@@ -93,6 +95,7 @@ export class App {
       get: expose(ctx, getStack),
       overview: expose(ctx, getOverview),
       services: expose(ctx, listStackServices),
+      usage: expose(ctx, measureUsage),
       wait: expose(ctx, waitForStack),
       history: expose(ctx, listRuns),
       events: expose(ctx, listEvents),
@@ -152,6 +155,7 @@ export class App {
     };
     this.requests = {
       list: expose(ctx, listRequests),
+      count: expose(ctx, countRequests),
       receipt: expose(ctx, getReceipt),
       // Loaded on first use, because it needs the signature libraries.
       review: expose(ctx, async (...args: Parameters<typeof reviewRequests>) =>

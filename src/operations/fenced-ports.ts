@@ -17,6 +17,7 @@ export function fenceDependencies(deps: Dependencies): Dependencies {
         'listImageVolumes',
         'readSettings',
         'readFile',
+        'readUsage',
         'events',
         'resolve',
         'logs',

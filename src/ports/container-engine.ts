@@ -68,12 +68,25 @@ export interface LogOptions {
   readonly tail: number;
   readonly sinceMs?: number;
   readonly follow?: boolean;
+  readonly timestamps?: boolean;
   readonly signal?: AbortSignal;
 }
 
 export interface LogLine {
   readonly stream: 'stdout' | 'stderr';
   readonly text: string;
+  /** When the engine received the line, with fractions of a millisecond. Only a log with `timestamps` has it. */
+  readonly atMs?: number;
+}
+
+/** What `docker stats` shows. */
+export interface ContainerUsage {
+  /** 100 is one core. */
+  readonly cpuPercent: number;
+  /** Without the page cache that the kernel can drop. Null, like the limit, if the host does not account for memory. */
+  readonly memoryBytes: number | null;
+  /** The host's memory, unless the container has a limit. */
+  readonly memoryLimitBytes: number | null;
 }
 
 export interface RunResult {
@@ -96,6 +109,8 @@ export interface ContainerEngine {
   readSettings(id: string, signal?: AbortSignal): Promise<RunningSettings>;
   /** Reads a text file of up to 4 MiB from a container, running or not. Null if there is no such file. */
   readFile(id: string, path: string, signal?: AbortSignal): Promise<string | null>;
+  /** Measures for a second or two. Null if the container is not running. */
+  readUsage(id: string, signal?: AbortSignal): Promise<ContainerUsage | null>;
   observeImages(signal?: AbortSignal): Promise<readonly ObservedImage[]>;
   /** Throws when the stream breaks. The caller must then reconnect and resync. */
   events(signal: AbortSignal): AsyncIterable<EngineEvent>;

@@ -881,6 +881,23 @@ describe.each([
       return { ...result, lines };
     };
 
+    test('a timestamp comes apart from its line, also if the engine splits the line', async () => {
+      const long = world.project();
+      await up(long, file({ a: service({ command: ['sh', '-c', `echo ${'x'.repeat(40_000)}; sleep 1000`] }) }));
+      const container = await getContainer(long.project, 'a');
+      const lines = await eventually(
+        () => Array.fromAsync(world.runtime.logs(container.id, { tail: 10, timestamps: true })),
+        (lines) => (lines.at(-1)?.text.length ?? 0) >= 40_000,
+      );
+      expect(lines).toEqual([{ stream: 'stdout', text: 'x'.repeat(40_000), atMs: expect.any(Number) }]);
+      expect(Math.abs((lines[0]?.atMs ?? 0) - container.createdAtMs)).toBeLessThan(3_600_000);
+    });
+
+    test('usage is measured only for a container that runs', async () => {
+      expect(await world.runtime.readUsage(id)).toMatchObject({ cpuPercent: expect.any(Number) });
+      expect(await world.runtime.readUsage('0'.repeat(64))).toBeNull();
+    });
+
     test('a command returns its output and exit code', async () => {
       const result = await exec(['sh', '-c', 'echo out; echo err >&2; exit 5']);
       expect(result).toMatchObject({ exitCode: 5, timedOut: false });

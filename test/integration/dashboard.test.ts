@@ -1,6 +1,7 @@
 // The dashboard in Chromium, against a real controller. The suites share one file because they share that controller.
 import { expect, it } from 'vitest';
 import { setUpDashboard } from '../browser/dashboard.ts';
+import { describeActions } from './dashboard/actions.ts';
 import { describeBackups } from './dashboard/backups.ts';
 import { describeFrame } from './dashboard/frame.ts';
 import { describeOverview } from './dashboard/overview.ts';
@@ -20,4 +21,5 @@ describeBackups(ui);
 describeRequests(ui);
 describeOverview(ui);
 describeStack(ui);
+describeActions(ui);
 describeFrame(ui);

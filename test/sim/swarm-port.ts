@@ -88,12 +88,14 @@ export function openSimSwarm(world: SimWorld): Swarm {
     createFile: (kind, spec, content, signal) =>
       call('createFile', spec.Name, signal, () => swarm.createFile(kind, spec, content)),
     removeFile: (kind, id, signal) => call('removeFile', id, signal, () => swarm.removeFile(kind, id)),
-    async *taskLogs(id, { tail, signal }) {
+    async *taskLogs(id, { tail, timestamps, signal }) {
       yield* await call('taskLogs', id, signal, () => {
         const task = swarm.tasks.find(({ ID }) => ID === id);
         if (!task) throw new Fault('ENGINE_REFUSED', `task ${id} not found`, { data: { status: 404 } });
         const lines = task.Status.ContainerStatus ? readScript(getTaskCommand(task)).lines : [];
-        return lines.slice(Math.max(0, lines.length - tail)).map(({ line }) => line);
+        return lines
+          .slice(Math.max(0, lines.length - tail))
+          .map(({ line, atMs }) => (timestamps ? { ...line, atMs: Date.parse(task.CreatedAt) + atMs } : line));
       });
     },
   };

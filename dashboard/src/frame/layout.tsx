@@ -4,8 +4,9 @@ import { useWindowEvent } from '@mantine/hooks';
 import { Activity, Archive, FilePenLine, Layers, LogOut, Server } from 'lucide-react';
 import { type ReactNode, useEffect, useRef } from 'react';
 import { flushSync } from 'react-dom';
+import type { RequestCounts } from '../../../src/app/requests/count.ts';
 import { useConnection } from '../api/live.ts';
-import { useSession } from '../api/queries.ts';
+import { useApi, useSession } from '../api/queries.ts';
 import { signOut } from '../api/token.ts';
 import logo from '../logo.svg';
 import { ConnectionIndicator, DisconnectedBanner } from './connection.tsx';
@@ -19,6 +20,19 @@ const SECTIONS = [
   { href: '#/requests', segments: ['requests'], label: 'Requests', Icon: FilePenLine },
   { href: '#/events', segments: ['events'], label: 'Events', Icon: Activity },
 ];
+
+/** A new signature or pull request causes no event. */
+const REQUESTS_POLL_MS = 15_000;
+
+function WaitingRequests() {
+  const waiting = useApi<RequestCounts>('request-counts', { pollMs: REQUESTS_POLL_MS }).data?.waiting;
+  if (!waiting) return null;
+  return (
+    <span className="menu-count" data-tone="warn" role="img" aria-label={`${waiting} waiting`}>
+      {waiting}
+    </span>
+  );
+}
 
 export function Layout({ children }: { readonly children: ReactNode }) {
   const [, section = '', item = ''] = useHashPath()[0].split('/');
@@ -52,6 +66,7 @@ export function Layout({ children }: { readonly children: ReactNode }) {
             <a key={href} href={href} aria-current={segments.includes(section) ? 'page' : undefined}>
               <Icon size={17} />
               {label}
+              {label === 'Requests' && <WaitingRequests />}
             </a>
           ))}
         </nav>

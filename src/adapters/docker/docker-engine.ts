@@ -35,6 +35,7 @@ import { readBuildxVersion } from './compose/buildx.ts';
 import { openCompose } from './compose/commands.ts';
 import { ContainerCache } from './container-cache.ts';
 import { readFile, readSettings } from './container-settings.ts';
+import { readUsage } from './container-usage.ts';
 import { reportCreated } from './created-containers.ts';
 import { readEvents } from './events.ts';
 import { type ExecInput, execInContainer, killMarkedInContainer } from './exec.ts';
@@ -287,6 +288,7 @@ export function openDockerEngine(options: DockerEngineOptions): ContainerEngine 
     observeProject,
     observeImages,
     readFile: (id, path, signal) => readFile(client, id, path, signal),
+    readUsage: (id, signal) => readUsage(client, id, signal),
     readSettings: (id, signal) => readSettings(client, id, signal),
     events: (signal): AsyncIterable<EngineEvent> => readEvents(client, cache, findProject, () => clock.nowMs(), signal),
     resolve: (input: ResolveInput) => resolveSlots.run(() => compose.resolve(input)),

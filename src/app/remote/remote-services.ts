@@ -65,7 +65,8 @@ export async function connectServices(
         const query = { for: type, timeoutMs, revision: revision ?? undefined };
         return client.call({ method: 'GET', path: ['cli', ...below(stack, 'wait')], query }, call.stop, call.note);
       },
-      async logs({ stack, ...query }, { stop, note, onItem }) {
+      async logs({ stack, sinceMs, ...input }, { stop, note, onItem }) {
+        const query = { ...input, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
         try {
           for await (const { event, data } of client.stream(
             { method: 'GET', path: below(stack, 'logs'), query },

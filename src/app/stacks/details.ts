@@ -18,7 +18,7 @@ import { requireStack } from './lookup.ts';
 import { identifyStack, listStackIds, type StackSummary, summarizeStacks, withLeftBehind } from './status.ts';
 
 /** The optional fields are absent for a stack that is declared but has no stored status yet. */
-export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup'> {
+export interface StackStatus extends Omit<StackSummary, 'revision' | 'backup' | 'hasData'> {
   readonly applied: Applied | null;
   readonly attempt: Attempt | null;
   /** Null if the stack has neither archives nor a backup schedule. */

@@ -1,10 +1,11 @@
-// Streams the logs of a stack's containers.
+// Streams the logs of a stack's containers, in time order.
 
 import { Fault } from '../../core/fault.ts';
 import { stackNotDeployedFault } from '../../core/spec/unknown-stack.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { hideDeployedSecrets } from '../../operations/resolve/deployed-secrets.ts';
 import { getStackControl } from '../../operations/runtime/stack-control.ts';
+import type { LogLine } from '../../ports/container-engine.ts';
 import { isInInventory } from '../../state/inventory.ts';
 import type { StackInput, StreamCall } from '../call.ts';
 import { requireStack } from './lookup.ts';
@@ -13,6 +14,8 @@ export interface LogsInput extends StackInput {
   readonly service?: string | undefined;
   /** The number of past lines per container. */
   readonly tail: number;
+  /** Leaves out the lines from before this time. */
+  readonly sinceMs?: number | undefined;
   readonly follow: boolean;
   /** Fails instead of warning if a secret cannot be read for redaction. Set it for a reader without access to the host. */
   readonly requiresRedaction?: boolean;
@@ -21,11 +24,13 @@ export interface LogsInput extends StackInput {
 export interface ContainerLogLine {
   readonly container: string;
   readonly line: string;
+  /** When the engine received the line, or null if it does not say. */
+  readonly atMs: number | null;
 }
 
 export async function streamLogs(
   ctx: OperationContext,
-  { stack, service, tail, follow, requiresRedaction }: LogsInput,
+  { stack, service, tail, sinceMs, follow, requiresRedaction }: LogsInput,
   { stop, onItem, note }: StreamCall<ContainerLogLine>,
 ): Promise<void> {
   const node = ctx.forStack(stack);
@@ -36,8 +41,9 @@ export async function streamLogs(
     if (requiresRedaction) throw new Fault(failure.code, problem, { data: { cure }, cause: failure });
     note(`warning: ${problem}`);
   }
-  const onLine = (container: string, line: string): void => onItem({ container, line });
-  const request = { stack, service, tail, follow, signal: stop, onLine, note };
+  const onLine = (container: string, { text, atMs }: LogLine): void =>
+    onItem({ container, line: text, atMs: atMs === undefined ? null : Math.floor(atMs) });
+  const request = { stack, service, tail, sinceMs, follow, signal: stop, onLine, note };
   if (await getStackControl(node, stack).readLogs(node, request)) return;
   await requireStack(ctx, stack);
   if (!isInInventory(ctx.deps, stack)) throw stackNotDeployedFault(stack);

@@ -24,6 +24,8 @@ export interface StackSummary {
   readonly revision: string | null;
   /** Absent if the stack has neither a backup nor a schedule. */
   readonly backup?: BackupStatus;
+  /** Whether a deployed stack without `backup` has a writable volume or folder. Absent for other stacks. */
+  readonly hasData?: boolean;
   /** The data that the stack's services no longer get, until it is acknowledged or gone. Absent if there is none. */
   readonly leftBehind?: readonly LeftBehind[];
 }
@@ -58,14 +60,23 @@ export function summarizeStacks(ctx: OperationContext, names: readonly string[])
     conditions: withLiveState(ctx, name, conditions.get(name) ?? [], unrestored),
     holds: listVisibleHolds(ctx.deps, name),
     revision: store.applied(name)?.revision ?? null,
-    ...withBackup(getBackupStatus(ctx, name)),
+    ...describeBackups(ctx, name),
     ...withLeftBehind(ctx.deps.state.stack.storage.get(name)?.leftBehind),
   }));
 }
 
 export const withLeftBehind = (leftBehind: readonly LeftBehind[] = []) => (leftBehind.length > 0 ? { leftBehind } : {});
 
-const withBackup = (backup: BackupStatus | null) => (backup ? { backup } : {});
+function describeBackups(ctx: OperationContext, name: string): Pick<StackSummary, 'backup' | 'hasData'> {
+  const backup = getBackupStatus(ctx, name);
+  if (backup) return { backup };
+  const applied = ctx.deps.store.applied(name);
+  if (!applied) return {};
+  const uses = ctx.deps.state.stack.storage.get(name)?.uses;
+  // A stack that an older version deployed has no record until it is reconciled.
+  if (!uses) return { hasData: applied.desired.services.some(({ volumes }) => volumes.length > 0) };
+  return { hasData: uses.some(({ isWritable }) => isWritable) };
+}
 
 /**
  * Overrides the stored conditions of a stack that is not ready although no reconcile has recorded that: a hook did not

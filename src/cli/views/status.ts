@@ -36,7 +36,7 @@ export function formatStatuses(
       findCondition(status, 'Healthy')?.status ?? '-',
       findCondition(status, 'Drifted')?.status ?? '-',
       ready ? formatAge(nowMs - ready.sinceMs) : '-',
-      ...(hasBackups ? [status.backup?.state ?? '-'] : []),
+      ...(hasBackups ? [status.backup?.state ?? (status.hasData ? 'never' : '-')] : []),
       ready?.message ?? '',
     ];
   });

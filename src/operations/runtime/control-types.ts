@@ -1,4 +1,5 @@
 // The input and results of the manual commands that each runtime implements.
+import type { LogLine } from '../../ports/container-engine.ts';
 
 export type LifecycleAction = 'start' | 'stop' | 'restart';
 
@@ -26,9 +27,11 @@ export interface LogRequest {
   readonly service: string | undefined;
   /** The number of past lines per container. */
   readonly tail: number;
+  /** Leaves out the lines from before this time. */
+  readonly sinceMs: number | undefined;
   readonly follow: boolean;
   /** Ends the request without an error. */
   readonly signal: AbortSignal;
-  onLine(container: string, line: string): void;
+  onLine(container: string, line: LogLine): void;
   note(line: string): void;
 }

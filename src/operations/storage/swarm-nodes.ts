@@ -8,7 +8,7 @@ import type { Dependencies } from '../dependencies.ts';
 
 const NODE_TIMEOUT_MS = 10_000;
 
-async function findDependencies(
+export async function findDependencies(
   deps: Dependencies,
   swarm: ObservedSwarm,
   { ID, Status }: SwarmNode,

@@ -53,6 +53,7 @@ export interface ApiResults {
   getHookRun: ResultOf<App['hooks']['getRun']>;
   getStackOverview: ResultOf<App['stacks']['overview']>;
   listStackServices: ResultOf<App['stacks']['services']>;
+  getStackUsage: ResultOf<App['stacks']['usage']>;
   getLogs: readonly ContainerLogLine[];
   listNodes: readonly NodeStatus[];
   listBackups: readonly ArchiveSummary[];
@@ -62,6 +63,7 @@ export interface ApiResults {
   getBackup: ArchiveDescription;
   listRequests: readonly RequestView[];
   reviewRequests: RequestReviews;
+  countRequests: ResultOf<App['requests']['count']>;
   getRequest: RequestView;
   listEvents: readonly StackEvent[];
   /** It has only a stream. */

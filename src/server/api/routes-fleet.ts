@@ -102,6 +102,13 @@ export const FLEET_ROUTES: readonly Route[] = [
     handle: ({ app }) => app.requests.list(),
   }),
   defineRoute({
+    id: 'countRequests',
+    method: 'GET',
+    path: '/request-counts',
+    summary: 'Count the requests that wait for approvals or for a merge',
+    handle: ({ app }) => app.requests.count(),
+  }),
+  defineRoute({
     id: 'reviewRequests',
     method: 'GET',
     path: '/request-reviews',

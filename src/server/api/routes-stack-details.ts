@@ -19,6 +19,14 @@ export const STACK_DETAIL_ROUTES: readonly Route[] = [
     handle: ({ app, stack }) => app.stacks.services({ stack }),
   }),
   defineRoute({
+    id: 'getStackUsage',
+    method: 'GET',
+    path: '/stacks/{id}/usage',
+    summary: "Measure the CPU and memory that a stack's running containers use, like `docker stats`",
+    cost: 'inspect',
+    handle: ({ app, stack, call }) => app.stacks.usage({ stack }, call),
+  }),
+  defineRoute({
     id: 'listHookRuns',
     method: 'GET',
     path: '/stacks/{id}/hook-runs',

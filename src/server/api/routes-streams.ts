@@ -1,6 +1,9 @@
 // The routes for events and container logs, which can both be followed.
-import type { ContainerLogLine } from '../../app/stacks/logs.ts';
+import type { App } from '../../app/app.ts';
+import type { Call } from '../../app/call.ts';
+import type { ContainerLogLine, LogsInput } from '../../app/stacks/logs.ts';
 import { Fault } from '../../core/fault.ts';
+import { parseMoment } from '../../core/spec/moment.ts';
 import { isPseudoStack } from '../../core/state/stack-id.ts';
 import { refuseBusy } from '../errors.ts';
 import { createMessage, StreamReply } from './messages.ts';
@@ -24,9 +27,8 @@ function parseLastEventId(header: string | null): number | undefined {
   return Number(header);
 }
 
-type LogsRequest = RouteRequest<{ readonly service: string | undefined; readonly tail: number }, unknown>;
-
-async function collectLogs({ app, stack, query, call }: LogsRequest): Promise<readonly ContainerLogLine[]> {
+async function collectLogs(app: App, input: LogsInput, call: Call): Promise<readonly ContainerLogLine[]> {
+  const { stack } = input;
   const lines: ContainerLogLine[] = [];
   let bytes = 0;
   const tooLarge = new AbortController();
@@ -37,7 +39,7 @@ async function collectLogs({ app, stack, query, call }: LogsRequest): Promise<re
     else lines.push(item);
   };
   const stop = AbortSignal.any([call.stop, tooLarge.signal, timeout]);
-  await app.stacks.logs({ stack, ...query, follow: false, requiresRedaction: true }, { ...call, stop, onItem });
+  await app.stacks.logs(input, { ...call, stop, onItem });
   // An aborted read ends without an error, and a part of the log must not look like all of it.
   if (tooLarge.signal.aborted)
     throw new Fault('USAGE', `the log of ${stack} is larger than 8 MiB; lower \`tail\` or choose a \`service\``);
@@ -84,21 +86,23 @@ export const STREAM_ROUTES: readonly Route[] = [
     id: 'getLogs',
     method: 'GET',
     path: '/stacks/{id}/logs',
-    summary: 'Read or follow the container logs of a stack, like `windlass logs`',
+    summary: 'Read or follow the container logs of a stack in time order, like `windlass logs`',
     query: {
       service: text('Only the containers of this service.'),
       tail: integer('The number of past lines per container.', { min: 0, max: 10_000, byDefault: 50 }),
+      since: text('Only the lines since an ISO time, or since a duration ago such as `10m`. `tail` still applies.'),
       follow: flag('Answer with server-sent events, and keep sending new lines.'),
     },
     messages: ['log', 'note', 'end', 'error'],
-    async handle(request) {
-      const { app, stack, query, call, share } = request;
-      if (!query.follow) return share('inspect', () => collectLogs(request));
+    async handle({ app, stack, query: { since, ...query }, call, share }) {
+      const sinceMs = since === undefined ? undefined : parseMoment('since', since, app.system.nowMs(), 'ago');
+      const input = { stack, ...query, sinceMs, requiresRedaction: true };
+      if (!query.follow) return share('inspect', () => collectLogs(app, input, call));
       await app.serving.requireStack(stack);
       return new StreamReply(async ({ signal, send }) => {
         const note = (message: string): void => send(createMessage('note', { message }));
         const onItem = (line: ContainerLogLine): void => send(createMessage('log', line));
-        await app.stacks.logs({ stack, ...query, requiresRedaction: true }, { ...call, stop: signal, note, onItem });
+        await app.stacks.logs(input, { ...call, stop: signal, note, onItem });
         send(createMessage('end', {}));
       });
     },

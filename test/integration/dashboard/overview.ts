@@ -23,12 +23,14 @@ const withStacks = (json: readonly StackSummary[]) => async (page: Page) => {
 export function describeOverview(ui: Dashboard): void {
   describe('the overview', () => {
     it('lists problems first, with their reason as text', async () => {
-      const { billing, wiki, db } = ui.sample.names;
+      const { billing, wiki, db, proxy } = ui.sample.names;
       const page = await ui.open('/');
       await findRow(page, billing).getByText('HookFailed').waitFor();
       expect(await findRow(page, wiki).textContent()).toContain(MARKUP);
       const names = await listNames(page);
       expect(names.filter((name) => [db, wiki, billing].includes(name))).toEqual([billing, wiki, db]);
+      expect(await findRow(page, billing).locator('.stack-backup').textContent()).toBe('never');
+      expect(await findRow(page, proxy).locator('.stack-backup').textContent()).toBe('no data');
       await page.getByRole('region', { name: 'Recent events' }).waitFor();
       await ui.checkLayout(page, 'overview');
       await page.getByRole('button', { name: 'Switch to the dark theme' }).click();

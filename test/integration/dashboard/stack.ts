@@ -30,7 +30,11 @@ export function describeStack(ui: Dashboard): void {
       await page.getByText(`Release 2.4 with the new checkout ${MARKUP}`).waitFor();
       await findPanel(page, 'web').getByText(`${shop}-web-1`).waitFor();
       expect(await findPanel(page, 'web').textContent()).toMatch(/1\/1 running.*windlass-test\/web:2/);
-      expect(await findButton(page, 'Reconcile').count()).toBe(0);
+      await findPanel(page, 'web')
+        .getByText(/^CPU \d+\.\d%$/)
+        .waitFor();
+      expect(await page.getByRole('button', { name: /^(Reconcile|Roll back|Restart)/ }).count()).toBe(0);
+      await page.getByRole('link', { name: 'Requests 1 waiting' }).waitFor();
       await ui.checkLayout(page, 'stack-services');
 
       await openTab(page, 'Events');
@@ -69,6 +73,11 @@ export function describeStack(ui: Dashboard): void {
         String.raw`printf '\033[31mcard\033[0m declined\n' > /proc/1/fd/1`,
       );
       await findLog(page).getByText('card declined').first().waitFor();
+      const times = await Promise.all(
+        (await findLog(page).locator('time').all()).map((time) => time.getAttribute('datetime')),
+      );
+      expect(times.length).toBeGreaterThanOrEqual(4);
+      expect(Date.parse(times.at(-1) ?? '')).toBeGreaterThan(Date.parse(times[0] ?? ''));
       await page.getByRole('searchbox').fill('ORDER');
       await findLog(page).getByText('worker started').first().waitFor({ state: 'detached' });
       expect(await findLog(page).locator('mark').first().textContent()).toBe('order');

@@ -69,6 +69,22 @@ it('withholds logs whose secrets it cannot read, where the CLI warns and hides t
   expect(await get('/stacks/shop/logs')).toMatchObject({ status: 409, body: { error: { code: 'SECRET_REFUSED' } } });
 });
 
+it('tells a stack that was never backed up from one without data, and measures what is running', async () => {
+  const { sim, get, post } = await serveFleet((sim) =>
+    sim.source.push({ 'stacks/proxy/compose.yaml': 'services: { web: { image: "windlass-test/busybox:1" } }' }),
+  );
+  await post('/stacks/shop/backups');
+  expect((await get('/stacks')).body).toMatchObject([
+    { name: 'proxy', hasData: false },
+    { name: 'shop', backup: { state: 'ok' } },
+    { name: 'wiki', hasData: true },
+  ]);
+  const [container] = sim.world.containersOf('shop');
+  expect((await get('/stacks/shop/usage')).body).toMatchObject([{ id: container?.id, cpuPercent: 1 }]);
+  await windlass(sim, ['stack', 'stop', 'shop']);
+  expect((await get('/stacks/shop/usage')).body).toEqual([]);
+});
+
 it('shares equal work, queues other work and refuses the rest', async () => {
   const { signal } = new AbortController();
   const shared = new SharedWork({ name: 'plans', maxRunning: 1, maxWaiting: 1, timeoutMs: 60_000, maxPauseMs: 0 });

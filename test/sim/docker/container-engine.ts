@@ -156,15 +156,16 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
       engine.container(id),
     );
     const since = container.logs.filter(({ atMs }) => input.sinceMs === undefined || atMs >= input.sinceMs);
-    let last = since.at(-1);
-    for (const { line } of input.tail > 0 ? since.slice(-input.tail) : []) yield line;
+    let last = container.logs.at(-1);
+    const format = ({ line, atMs }: (typeof since)[number]): LogLine => (input.timestamps ? { ...line, atMs } : line);
+    yield* (input.tail > 0 ? since.slice(-input.tail) : []).map(format);
     if (!input.follow) return;
     for (;;) {
       engine.applyDueChanges();
       const from = last === undefined ? 0 : container.logs.indexOf(last) + 1;
       for (const entry of container.logs.slice(from)) {
         last = entry;
-        yield entry.line;
+        yield format(entry);
       }
       if (!isAlive(container) || input.signal?.aborted || closing.signal.aborted) return;
       if (!world.isReachable) throw unreachable();
@@ -201,6 +202,13 @@ export function openSimContainerEngine(world: SimWorld): ContainerEngine {
 
     // The simulated containers have no files.
     readFile: async () => null,
+
+    readUsage: (id, signal) =>
+      call({ method: 'readUsage', mutating: false, target: id, signal }, () =>
+        engine.containers.get(id)?.state === 'running'
+          ? { cpuPercent: 1, memoryBytes: 2 ** 20, memoryLimitBytes: 2 ** 30 }
+          : null,
+      ),
 
     readSettings: (id, signal) =>
       call({ method: 'observe', mutating: false, target: `settings of ${id}`, signal }, () => {

@@ -12,7 +12,7 @@ export const PROTECTION = {
   overdue: { label: 'Overdue', tone: 'bad' },
   drillFailed: { label: 'Drill failed', tone: 'bad' },
   partial: { label: 'Partial', tone: 'warn' },
-  missing: { label: 'No backup', tone: 'warn' },
+  missing: { label: 'Never backed up', tone: 'warn' },
   pending: { label: 'Not due yet', tone: 'neutral' },
   unknown: { label: 'Unknown', tone: 'neutral' },
   ok: { label: 'Backed up', tone: 'good' },

@@ -144,7 +144,9 @@ function StackRow({ timeline, protection }: RatedStack) {
         <StatusBadge tone={PROTECTION[protection].tone}>{PROTECTION[protection].label}</StatusBadge>
       </td>
       <td>{entries.length > 0 && <EntryStrip entries={entries} />}</td>
-      <td data-label="Last backup">{lastMs ? <RelativeTime ms={lastMs} /> : 'Never'}</td>
+      <td data-label="Last backup">
+        {lastMs ? <RelativeTime ms={lastMs} /> : protection === 'stateless' ? '–' : 'Never'}
+      </td>
       <td data-label="Next backup">{status?.nextMs ? <RelativeTime ms={status.nextMs} /> : 'No schedule'}</td>
       <td data-label="Last drill">
         <LastDrill drill={lastDrill} />

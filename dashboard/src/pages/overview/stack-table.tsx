@@ -62,7 +62,7 @@ export function StackTable({ rows }: { readonly rows: readonly StackRow[] }) {
 }
 
 function Cells({ row: { stack, group, tone, label, message, health, sync, sinceMs } }: { readonly row: StackRow }) {
-  const { backup, revision } = stack;
+  const { backup, hasData, revision } = stack;
   return (
     <>
       <th scope="row">
@@ -85,11 +85,17 @@ function Cells({ row: { stack, group, tone, label, message, health, sync, sinceM
           {SYNC[sync].label}
         </StatusBadge>
       </td>
-      <td className="stack-backup" data-empty={backup === undefined || undefined}>
+      <td className="stack-backup" data-empty={!(backup || hasData) || undefined}>
         {backup ? (
           <StatusBadge plain tone={BACKUP_TONES[backup.state]}>
             {backup.state === 'ok' && backup.last ? <RelativeTime ms={backup.last.atMs} /> : backup.state}
           </StatusBadge>
+        ) : hasData ? (
+          <StatusBadge plain tone="warn">
+            never
+          </StatusBadge>
+        ) : hasData === false ? (
+          'no data'
         ) : (
           '–'
         )}

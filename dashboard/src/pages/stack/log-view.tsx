@@ -7,6 +7,7 @@ export interface LogLine {
   readonly key: number;
   /** The container, if the lines of several are mixed. */
   readonly source?: string;
+  readonly atMs?: number | null;
   readonly text: string;
 }
 
@@ -20,15 +21,25 @@ interface Props {
 }
 
 const SOURCE_COLOURS = 5;
+const TIME_FORMAT = new Intl.DateTimeFormat(undefined, {
+  month: 'short',
+  day: '2-digit',
+  hour: '2-digit',
+  minute: '2-digit',
+  second: '2-digit',
+  fractionalSecondDigits: 3,
+  hourCycle: 'h23',
+});
 
 const pickColour = (source: string): number =>
   [...source].reduce((sum, character) => sum + character.charCodeAt(0), 0) % SOURCE_COLOURS;
 
-const Line = memo(({ line: { source, text }, search }: { readonly line: LogLine; readonly search: string }) => {
+const Line = memo(({ line: { source, atMs, text }, search }: { readonly line: LogLine; readonly search: string }) => {
   const start = search === '' ? -1 : text.toLowerCase().indexOf(search);
   const end = start + search.length;
   return (
     <div className="log-line">
+      {atMs ? <time dateTime={new Date(atMs).toISOString()}>{TIME_FORMAT.format(atMs)} </time> : null}
       {source && <span data-colour={pickColour(source)}>{source} </span>}
       {start < 0 ? (
         text

@@ -3,8 +3,11 @@
 import { Anchor, Button, Group, Stack } from '@mantine/core';
 import { Boxes, RotateCw } from 'lucide-react';
 import type { ServiceInstance, ServiceStatus } from '../../../../src/app/stacks/services.ts';
+import type { InstanceUsage } from '../../../../src/app/stacks/usage.ts';
+import { formatSize } from '../../../../src/core/size.ts';
 import type { PublishedPort } from '../../../../src/core/state/desired.ts';
-import { useIsOperator } from '../../api/queries.ts';
+import { stackPath } from '../../api/client.ts';
+import { useApi, useIsOperator } from '../../api/queries.ts';
 import { Banner } from '../../components/banner.tsx';
 import { Message } from '../../components/message.tsx';
 import { Panel } from '../../components/page.tsx';
@@ -14,6 +17,9 @@ import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import type { Appearance } from '../../status/stack-status.ts';
 import { type TabProps, useServices } from './queries.ts';
+
+/** Each measurement occupies the engine for a second or two. */
+const USAGE_POLL_MS = 10_000;
 
 function describeInstance({ state, health, exitCode, error }: ServiceInstance, isOneShot: boolean): Appearance {
   if (state === 'running' && error === null)
@@ -45,15 +51,33 @@ const formatPorts = (ports: readonly PublishedPort[]): readonly string[] => [
   ),
 ];
 
+/** Keeps its row while it loads, so that the card does not jump. */
+function Usage({ usage }: { readonly usage: InstanceUsage | undefined }) {
+  const { memoryBytes = null, memoryLimitBytes = null } = usage ?? {};
+  return (
+    <span className="whole-row usage">
+      <span>
+        <span className="dimmed">CPU</span> {usage ? `${usage.cpuPercent.toFixed(1)}%` : '–'}
+      </span>
+      <span>
+        <span className="dimmed">Memory</span> {memoryBytes === null ? '–' : formatSize(memoryBytes)}
+        {memoryLimitBytes !== null && <span className="dimmed"> of {formatSize(memoryLimitBytes)}</span>}
+      </span>
+    </span>
+  );
+}
+
 function ServiceCard({
   stack,
   service,
   isObserved,
+  usage,
   onRestart,
 }: {
   readonly stack: string;
   readonly service: ServiceStatus;
   readonly isObserved: boolean;
+  readonly usage: readonly InstanceUsage[] | undefined;
   readonly onRestart: () => void;
 }) {
   const { name, image, instances, isOneShot } = service;
@@ -91,6 +115,7 @@ function ServiceCard({
                 <StatusBadge plain tone={state.tone}>
                   {state.label}
                 </StatusBadge>
+                {instance.state === 'running' && <Usage usage={usage?.find(({ id }) => id === instance.id)} />}
                 {!instance.image.startsWith(image) && (
                   <span className="whole-row dimmed">
                     runs <span className="mono">{instance.image}</span>
@@ -127,6 +152,7 @@ function ServiceCard({
 }
 
 export function ServicesTab({ stack, status: { conditions }, actions }: TabProps) {
+  const usage = useApi<readonly InstanceUsage[]>(stackPath(stack, 'usage'), { live: stack, pollMs: USAGE_POLL_MS });
   return (
     <Stack gap="md">
       <QueryView query={useServices(stack)}>
@@ -152,6 +178,7 @@ export function ServicesTab({ stack, status: { conditions }, actions }: TabProps
                     stack={stack}
                     service={service}
                     isObserved={error === null}
+                    usage={usage.error ? undefined : usage.data}
                     onRestart={() => actions.propose({ action: 'restart', service: service.name })}
                   />
                 ))}

@@ -57,8 +57,8 @@ export function useLogs(stack: string, { service, isFollowing, containers }: Opt
       },
       onMessage({ event, data }) {
         if (event === 'log') {
-          const { container, line }: ContainerLogLine = JSON.parse(data);
-          pending.push({ key: nextKey++, source: container, text: cleanLogLine(line) });
+          const { container, line, atMs }: ContainerLogLine = JSON.parse(data);
+          pending.push({ key: nextKey++, source: container, atMs, text: cleanLogLine(line) });
           // Timers rarely fire in a background tab.
           if (pending.length > 2 * MAX_LOG_LINES) pending = pending.slice(-MAX_LOG_LINES);
         } else if (event === 'note') notes = [...new Set([...notes, JSON.parse(data).message])].slice(-5);

@@ -9,6 +9,7 @@ import { sortByStartOrder } from '../../../core/state/start-order.ts';
 import type { OperationContext } from '../../context.ts';
 import { withQuiesceRecord } from '../../guards/quiesce-records.ts';
 import type { LifecycleAction, LogRequest, RunStateChange, RunStateRequest } from '../control-types.ts';
+import { LogMerger, type LogSource } from '../merge-logs.ts';
 import { loadComposeHookInput, selectService } from './compose-hook-input.ts';
 import { isRunning, selectRestarted } from './select-restart.ts';
 
@@ -81,22 +82,18 @@ function isAffected(action: LifecycleAction, container: ObservedContainer, compl
   return isRunning(container);
 }
 
-export async function readComposeLogs(
-  { deps, observer }: OperationContext,
-  { stack, service, tail, follow, signal, onLine }: LogRequest,
-): Promise<boolean> {
+export async function readComposeLogs({ deps, observer }: OperationContext, request: LogRequest): Promise<boolean> {
+  const { stack, service, follow, signal } = request;
   const index = await observer.observe('known');
-  const containers = (index.containers.get(getProjectName(stack)) ?? []).filter(
-    (container) => service === undefined || container.service === service,
-  );
-  await Promise.all(
-    containers.map(async ({ id, name }) => {
-      try {
-        for await (const { text } of deps.engine.logs(id, { tail, follow, signal })) onLine(name, text);
-      } catch (error) {
-        if (!signal.aborted) throw error;
-      }
-    }),
-  );
-  return containers.length > 0;
+  const sources = (index.containers.get(getProjectName(stack)) ?? [])
+    .filter((container) => service === undefined || container.service === service)
+    .map(({ id, name }): LogSource => ({ name, read: (options) => deps.engine.logs(id, options) }));
+  const merger = new LogMerger(request);
+  try {
+    await merger.readPast(sources);
+    if (follow) await Promise.all(sources.map((source) => merger.follow(source, { signal })));
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+  return sources.length > 0;
 }

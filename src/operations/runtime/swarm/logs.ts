@@ -1,5 +1,4 @@
 // Reads the logs of a Swarm stack's tasks through the manager, whichever nodes run them.
-import { forEachConcurrently } from '../../../core/async/concurrency.ts';
 import { asFault, Fault } from '../../../core/fault.ts';
 import { getProjectName } from '../../../core/state/stack-id.ts';
 import type { ObservedSwarm, SwarmService, SwarmTask } from '../../../core/swarm/objects.ts';
@@ -15,13 +14,11 @@ import {
 import { getServiceKey, hasEnded } from '../../../core/swarm/stack-objects.ts';
 import type { OperationContext } from '../../context.ts';
 import type { LogRequest } from '../control-types.ts';
+import { LogMerger, type LogSource } from '../merge-logs.ts';
 
 const POLL_MS = 2_000;
-const MAX_PARALLEL_READS = 8;
-/** A task that starts while the logs are followed is shown from its first line, up to this many lines back. */
-const NEW_TASK_TAIL = 10_000;
 
-interface LogSource {
+interface LoggedTask {
   readonly name: string;
   readonly task: SwarmTask;
 }
@@ -36,9 +33,14 @@ export async function readSwarmLogs(ctx: OperationContext, request: LogRequest):
   for (const { name, task } of all)
     if (isOnLostNode(observed, task))
       request.note(`cannot read the log of ${name}: its node ${getHostname(observed, task.NodeID ?? '')} is down`);
-  if (request.follow) await followLogs(ctx, request, sources);
-  else if (sources.length === 0) throw createNoLogsFault(observed, services, request);
-  else await readAll(ctx, request, sources, request.tail);
+  if (sources.length === 0 && !request.follow) throw createNoLogsFault(observed, services, request);
+  const merger = new LogMerger(request);
+  const faults: Fault[] = [];
+  await merger.readPast(sources.map((source) => toLogSource(ctx, source, (fault) => faults.push(fault))));
+  if (request.follow) {
+    for (const { message } of faults) request.note(message);
+    await followLogs(ctx, request, merger, sources);
+  } else if (faults[0]) throw faults[0];
   return true;
 }
 
@@ -47,7 +49,7 @@ const selectServices = (observed: ObservedSwarm, { stack, service }: LogRequest)
     (candidate) => service === undefined || getServiceKey(candidate, getNamespace(candidate)) === service,
   );
 
-const listSources = (observed: ObservedSwarm, request: LogRequest): readonly LogSource[] =>
+const listSources = (observed: ObservedSwarm, request: LogRequest): readonly LoggedTask[] =>
   selectServices(observed, request).flatMap((service) =>
     listTasksBySlot(observed, service)
       .filter(({ Status }) => Status.ContainerStatus?.ContainerID)
@@ -61,56 +63,48 @@ function createNoLogsFault(observed: ObservedSwarm, services: readonly SwarmServ
   return new Fault('NOT_FOUND', `${subject} has no task with a log: ${reason}`);
 }
 
-/** One unreadable task does not hide the others. Its error is thrown at the end. */
-async function readAll(
-  ctx: OperationContext,
-  request: LogRequest,
-  sources: readonly LogSource[],
-  tail: number,
-): Promise<void> {
-  const faults: Fault[] = [];
-  await forEachConcurrently(sources, MAX_PARALLEL_READS, async (source) => {
-    const fault = await readLog(ctx, request, source, { tail, follow: false, signal: request.signal });
-    // Swarm may have deleted an old task since it was listed.
-    if (fault && !(hasEnded(source.task) && fault.data['status'] === 404)) faults.push(fault);
-  });
-  if (faults[0]) throw faults[0];
-}
-
-async function readLog(
+/** One unreadable task does not hide the others. */
+const toLogSource = (
   { deps }: OperationContext,
-  { onLine }: LogRequest,
-  { name, task }: LogSource,
-  options: { readonly tail: number; readonly follow: boolean; readonly signal: AbortSignal },
-): Promise<Fault | null> {
-  try {
-    for await (const { text } of deps.swarm.taskLogs(task.ID, options)) onLine(name, text);
-    return null;
-  } catch (error) {
-    if (options.signal.aborted) return null;
-    const { code, message, data } = asFault(error, 'ENGINE_REFUSED');
-    return new Fault(code, `cannot read the log of ${name}: ${message}`, { data, cause: error });
-  }
-}
+  { name, task }: LoggedTask,
+  onFault: (fault: Fault) => void,
+): LogSource => ({
+  name,
+  async *read(options) {
+    try {
+      yield* deps.swarm.taskLogs(task.ID, options);
+    } catch (error) {
+      const { code, message, data } = asFault(error, 'ENGINE_REFUSED');
+      // Swarm may have deleted an old task since it was listed.
+      if (options.signal?.aborted || (hasEnded(task) && data['status'] === 404)) return;
+      onFault(new Fault(code, `cannot read the log of ${name}: ${message}`, { data, cause: error }));
+    }
+  },
+});
 
 /** Swarm replaces tasks instead of restarting them, so new ones are looked for until the request ends. */
-async function followLogs(ctx: OperationContext, request: LogRequest, first: readonly LogSource[]): Promise<void> {
+async function followLogs(
+  ctx: OperationContext,
+  request: LogRequest,
+  merger: LogMerger,
+  first: readonly LoggedTask[],
+): Promise<void> {
   const { clock } = ctx.deps;
   const streams = new Map<string, AbortController>();
-  let [sources, tail] = [first, request.tail];
+  let sources = first;
   try {
     for (;;) {
       for (const source of sources) {
         if (streams.has(source.task.ID)) continue;
         const stream = new AbortController();
         streams.set(source.task.ID, stream);
-        const options = { tail, follow: !hasEnded(source.task), signal: stream.signal };
-        void readLog(ctx, request, source, options).then((fault) => fault && request.note(fault.message));
+        const options = { isNew: sources !== first, follow: !hasEnded(source.task), signal: stream.signal };
+        const log = toLogSource(ctx, source, ({ message }) => request.note(message));
+        if (options.isNew || options.follow) void merger.follow(log, options).catch(() => stream.abort());
       }
       await clock.sleep(POLL_MS, request.signal);
       const observed = await ctx.observer.observeSwarm();
       sources = listSources(observed, request).filter(({ task }) => !isOnLostNode(observed, task));
-      tail = NEW_TASK_TAIL;
       // The manager keeps the stream of a deleted task open.
       for (const [id, stream] of streams)
         if (!sources.some(({ task }) => task.ID === id)) {

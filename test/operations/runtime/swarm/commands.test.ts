@@ -136,7 +136,7 @@ describe('logs', () => {
     await sim.run(
       app.stacks.logs({ stack: 'shop', tail: 5, follow: true }, { ...QUIET_CALL, stop: stop.signal, onItem }),
     );
-    expect(lines).toEqual(swarm.tasks.map(({ ID }) => ({ container: `shop_db.1.${ID}`, line: '[redacted]' })));
+    expect(lines).toMatchObject(swarm.tasks.map(({ ID }) => ({ container: `shop_db.1.${ID}`, line: '[redacted]' })));
   });
 
   it('hide a referenced secret that this process has not read yet', async () => {

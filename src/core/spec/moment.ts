@@ -1,0 +1,16 @@
+// Reads a point in time that is given as an ISO time, or as a duration before or after now.
+import { UsageError } from '../usage-error.ts';
+import { parseDuration } from './duration.ts';
+
+/** A time of day without a zone is local time. `name` is for errors. */
+export function parseMoment(name: string, text: string, nowMs: number, direction: 'ago' | 'ahead'): number {
+  const ms = parseDuration(text);
+  const written = /^\d{4}-\d{2}-\d{2}/.test(text) ? Date.parse(text) : Number.NaN;
+  const atMs = ms === null ? written : direction === 'ago' ? nowMs - ms : nowMs + ms;
+  if (Number.isNaN(new Date(atMs).getTime()))
+    throw new UsageError(
+      `${name} takes an ISO time such as 2030-01-31T12:00:00Z or a duration such as 2h, not ${text}`,
+    );
+  // Docker takes no time before 1970.
+  return Math.max(atMs, 0);
+}

@@ -1,0 +1,113 @@
+// What an operator does about an outage on the stack page: roll back, restart and acknowledge.
+import type { Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import type { Dashboard } from '../../browser/dashboard.ts';
+import { createSampleFiles } from '../../browser/sample-files.ts';
+import { MARKUP } from '../../browser/sample-fleet.ts';
+import { docker } from '../../e2e/fleet.ts';
+
+const SLOW = { timeout: 180_000 };
+
+const findButton = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+const confirm = (page: Page, name: string) => page.getByRole('dialog').getByRole('button', { name }).click();
+
+export function describeActions(ui: Dashboard): void {
+  describe('the actions of an operator', () => {
+    it('rolls a failing version back as planned, and records who did it', { timeout: 480_000 }, async () => {
+      const { names } = ui.sample;
+      const compose = `stacks/${names.mailer}/compose.yaml`;
+      const original = createSampleFiles(names, 2, MARKUP)[compose] ?? '';
+      const check = {
+        test: ['CMD-SHELL', `echo 'the relay refuses us ${MARKUP}'; exit 1`],
+        interval: '1s',
+        retries: 1,
+      };
+      const subject = `Use the new relay ${MARKUP}`;
+      await ui.sample.push({ [compose]: `${original}    healthcheck: ${JSON.stringify(check)}\n` }, subject);
+      try {
+        const page = await ui.open(`/stacks/${names.mailer}`);
+        const problem = page.getByRole('alert').filter({ hasText: 'Unhealthy' });
+        await problem.waitFor(SLOW);
+        await ui.checkLayout(page, 'stack-failing');
+
+        await findButton(page, 'Roll back').click();
+        const dialog = page.getByRole('dialog');
+        await dialog.getByText(subject).waitFor(SLOW);
+        await dialog.getByRole('deletion').getByText('the relay refuses us').waitFor();
+        await ui.checkLayout(page, 'rollback-plan');
+        await confirm(page, 'Roll back');
+        await page.getByText(/^Rolled back to [0-9a-f]{7}$/).waitFor(SLOW);
+        expect(docker('inspect', '-f', '{{.State.Running}} {{.Config.Healthcheck}}', `${names.mailer}-smtp-1`)).toBe(
+          'true <nil>',
+        );
+
+        await page.getByRole('link', { name: 'History', exact: true }).click();
+        await page.getByRole('listitem').filter({ hasText: 'rollback' }).getByText('api:operator').first().waitFor();
+        await ui.checkLayout(page, 'rolled-back');
+      } finally {
+        await ui.sample.push({ [compose]: original }, 'Return to the old relay');
+        await ui.sample.windlass('wait', names.mailer, '--for', 'Ready', '--revision', 'head', '--timeout', '120s');
+      }
+    });
+
+    it('plans a return to a run of the history, and does not run a plan that is out of date', async () => {
+      const { shop } = ui.sample.names;
+      const page = await ui.open(`/stacks/${shop}/history`, {
+        phone: true,
+        theme: 'dark',
+        prepare: (target) =>
+          target.route(/\/rollback\?/, async (route) => {
+            const plan = await (await route.fetch()).json();
+            await route.fulfill({ json: { ...plan, digest: 'outdated' } });
+          }),
+      });
+      await page
+        .getByRole('button', { name: /^Return to/ })
+        .last()
+        .click();
+      await page.getByRole('dialog').getByRole('insertion').getByText('windlass-test/web:1').waitFor(SLOW);
+      await ui.checkLayout(page, 'phone-rollback-plan');
+      await confirm(page, 'Roll back');
+      await page.getByRole('alert').getByText('Nothing was rolled back').waitFor(SLOW);
+      await ui.checkLayout(page, 'phone-rollback-stale');
+      await findButton(page, 'Show the new plan').click();
+      await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
+    });
+
+    it('restarts one service', async () => {
+      const { shop } = ui.sample.names;
+      const readStarts = () =>
+        ['web', 'worker'].map((name) => docker('inspect', '-f', '{{.State.StartedAt}}', `${shop}-${name}-1`));
+      const [web, worker] = readStarts();
+      const page = await ui.open(`/stacks/${shop}`);
+      await findButton(page, 'Restart worker').click();
+      await confirm(page, 'Restart');
+      await page.getByText(`Restarted ${shop}-worker-1`).waitFor(SLOW);
+      expect(readStarts()).toEqual([web, expect.not.stringContaining(worker ?? '')]);
+      await ui.checkLayout(page, 'restarted');
+    });
+
+    it('acknowledges the data that it shows, and calls no action failed whose answer breaks off', async () => {
+      const { proxy } = ui.sample.names;
+      const message = `volume old with the data of proxy (/data) is left behind ${MARKUP}`;
+      const page = await ui.open(`/stacks/${proxy}/events`, {
+        async prepare(target) {
+          await target.route(`**/stacks/${proxy}`, async (route) => {
+            const status = await (await route.fetch()).json();
+            await route.fulfill({ json: { ...status, leftBehind: [{ message }] } });
+          });
+          await target.route('**/reconcile', (route) =>
+            route.fulfill({ contentType: 'text/event-stream', body: ': connected\n\n' }),
+          );
+        },
+      });
+      await findButton(page, 'Acknowledge').click();
+      const [request] = await Promise.all([page.waitForRequest('**/acknowledge'), confirm(page, 'Acknowledge')]);
+      expect(request.postDataJSON()).toEqual({ shown: [message] });
+      await page.getByText('nothing was deleted').waitFor();
+      await findButton(page, 'Reconcile').click();
+      await page.getByRole('alert').getByText('The connection was lost before the outcome arrived').waitFor();
+      await ui.checkLayout(page, 'outcome-unknown');
+    });
+  });
+}
