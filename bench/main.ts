@@ -7,6 +7,7 @@ import { benchCommands } from './commands.ts';
 import { benchCommit } from './commit.ts';
 import { benchDashboard } from './dashboard.ts';
 import { benchDeploy } from './deploy.ts';
+import { benchFlood } from './flood.ts';
 import { type AnyRow, formatRow } from './format.ts';
 import { benchHeal } from './heal.ts';
 import { benchMemory } from './memory.ts';
@@ -41,6 +42,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   memory: () => benchMemory(stacks ?? 1_000),
   scale: () => benchScale(stacks ?? 10_000),
   dashboard: () => benchDashboard(stacks ?? 1_000),
+  flood: () => benchFlood(),
   backup: () => benchBackup(),
   restore: () => benchRestore(),
   'tracked-files': () => benchTrackedFiles(),

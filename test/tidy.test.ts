@@ -67,6 +67,7 @@ const CONFINED: Record<string, readonly string[]> = {
   hono: ['server'],
   '@hono': ['server'],
   'prom-client': ['server'],
+  'openid-client': ['adapters/oidc'],
   diff: ['core/diff'],
   'smol-toml': ['core/init'],
   execa: ['adapters/process'],

@@ -5,7 +5,7 @@ import { MantineProvider } from '@mantine/core';
 import { QueryClientProvider } from '@tanstack/react-query';
 import { createRoot } from 'react-dom/client';
 import { queryClient } from './api/queries.ts';
-import { watchTokenInUrl } from './api/token.ts';
+import { watchSession } from './api/session.ts';
 import { App } from './frame/app.tsx';
 import { resolveCssVariables, theme } from './frame/theme.ts';
 
@@ -13,7 +13,7 @@ const nonce = document.querySelector<HTMLMetaElement>('meta[property="csp-nonce"
 // The scroll lock of Mantine's dialogs reads its nonce from this global.
 Object.assign(globalThis, { __webpack_nonce__: nonce });
 
-watchTokenInUrl();
+watchSession();
 createRoot(document.getElementById('root')!).render(
   <MantineProvider
     theme={theme}

@@ -35,6 +35,7 @@ import { getReceipt } from './requests/receipt.ts';
 import type { reviewRequests } from './requests/review.ts';
 import { useLastFetch } from './serving/fetched-source.ts';
 import { createServingService } from './serving/serving.ts';
+import { listSessions, revokeSessions } from './serving/sessions.ts';
 import { listKnownStacks, resolveAddress, resolveRootAlias } from './stacks/address.ts';
 import { checkPullRequest } from './stacks/check.ts';
 import { getStack } from './stacks/details.ts';
@@ -192,6 +193,8 @@ export class App {
       runControllerOnce: expose(ctx, runControllerOnce),
       locks: expose(ctx, listLocks),
       unlock: expose(ctx, unlockStack),
+      sessions: expose(ctx, listSessions),
+      revokeSessions: expose(ctx, revokeSessions),
       doctor: expose(ctx, runDoctor),
       testReceivers: expose(ctx, testReceivers),
     };

@@ -22,8 +22,11 @@ export async function startConfiguredServer(
   // A second controller would otherwise report the first one's port, and not its lock.
   await app.system.requireNoController();
   const { startServer } = await import('../server/server.ts');
+  const identityProvider =
+    settings.oidc && (await import('../adapters/oidc/identity-provider.ts')).createIdentityProvider(settings.oidc);
   return startServer({
     ...lifetime,
+    ...(identityProvider && { identityProvider }),
     app,
     settings,
     version,

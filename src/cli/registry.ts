@@ -45,6 +45,7 @@ import { command as doctor } from './commands/system/doctor.ts';
 import { command as explain } from './commands/system/explain.ts';
 import * as nodes from './commands/system/nodes.ts';
 import * as notify from './commands/system/notify.ts';
+import * as sessions from './commands/system/sessions.ts';
 import { accept } from './commands/trust/accept.ts';
 import { init as initTrust } from './commands/trust/init.ts';
 import { policy } from './commands/trust/policy.ts';
@@ -133,6 +134,8 @@ export const COMMANDS: readonly Command[] = [
   nodes.list,
   nodes.accept,
   notify.test,
+  sessions.list,
+  sessions.revoke,
   doctor,
   completion,
 ];

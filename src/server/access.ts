@@ -1,37 +1,53 @@
-// Decides whether a request may proceed: by its token, its origin and its rate.
+// Decides whether a request may proceed: by its token or session, its origin and its rate.
+import type { IncomingMessage } from 'node:http';
 import type { MiddlewareHandler } from 'hono';
+import type { ClientAddresses } from './client-address.ts';
 import type { Connections } from './connections.ts';
-import type { RequestContext, ServerEnv } from './context.ts';
+import type { Caller, RequestContext, ServerEnv } from './context.ts';
 import { HttpError, refuseBusy } from './errors.ts';
 import type { Limits } from './limits.ts';
 import { RateLimiter } from './rate-limiter.ts';
-import type { Tokens } from './tokens.ts';
+import type { ServerSettings } from './settings.ts';
+import type { Failures } from './sign-in/failures.ts';
+import type { Sessions } from './sign-in/sessions.ts';
+import { readBearerToken, type Tokens } from './tokens.ts';
 
-/** Forwarding headers are ignored, because any client can send them. */
-const getAddress = (request: RequestContext): string => request.env.incoming.socket.remoteAddress ?? '';
+export interface Access {
+  readonly settings: ServerSettings;
+  readonly limits: Limits;
+  readonly tokens: Tokens;
+  readonly sessions: Sessions;
+  readonly addresses: ClientAddresses;
+  readonly failures: Failures;
+  readonly connections: Connections;
+}
+
+/** A proxy in front may use the Authorization header for itself, so a session counts whatever else is in there. */
+export function findCaller({ tokens, sessions }: Access, incoming: IncomingMessage): Caller | null {
+  return tokens.find(incoming.headers.authorization) ?? sessions.find(incoming);
+}
 
 /** Sets `caller`. Every method besides GET and HEAD is an action, so that no route can forget to check the role. */
-export function requireToken(options: {
-  readonly tokens: Tokens;
-  readonly limits: Limits;
-  readonly connections: Connections;
-  readonly publicUrl: string | undefined;
-}): MiddlewareHandler<ServerEnv> {
-  const { tokens, limits, connections, publicUrl } = options;
+export function requireCaller(access: Access): MiddlewareHandler<ServerEnv> {
+  const { tokens, limits, connections, addresses, failures, settings } = access;
   const limiter = new RateLimiter(limits.tokenRate);
   let inProgress = 0;
   return async (request, next) => {
-    const caller = tokens.authenticate(request.req.header('Authorization'));
-    limiter.take(`${caller.name} ${getAddress(request)}`);
+    const { incoming } = request.env;
+    const { authorization } = incoming.headers;
+    const caller = findCaller(access, incoming);
+    if (!caller) {
+      failures.record(request, readBearerToken(authorization) === undefined ? undefined : 'the token is not valid');
+      throw tokens.explainRefusal(authorization);
+    }
+    limiter.take(`${caller.name} ${addresses.find(incoming)}`);
     if (!['GET', 'HEAD'].includes(request.req.method)) {
-      if (isCrossSite(request, publicUrl))
-        throw new HttpError(
-          'CROSS_SITE',
-          'actions are not accepted from other sites',
-          "behind a reverse proxy, set api.publicUrl to the dashboard's address",
-        );
+      // A browser adds the cookie by itself, so only a bearer token shows that the caller meant the request.
+      refuseCrossSite(request, settings.publicUrl, { needsOrigin: tokens.find(authorization) === null });
       if (caller.role !== 'operator')
-        throw new HttpError('FORBIDDEN', `the token ${caller.name} may only read`, 'use an operator token');
+        throw caller.isPerson
+          ? new HttpError('FORBIDDEN', `${caller.name} may only read`, 'ask for a place in api.oidc.operator')
+          : new HttpError('FORBIDDEN', `the token ${caller.name} may only read`, 'use an operator token');
     }
     if (inProgress >= limits.requests) throw refuseBusy('too many requests are in progress');
     request.set('caller', caller);
@@ -46,21 +62,26 @@ export function requireToken(options: {
   };
 }
 
-function isCrossSite({ req }: RequestContext, publicUrl: string | undefined): boolean {
+/** With `needsOrigin`, it also refuses a request that does not say where it comes from. */
+export function refuseCrossSite(
+  request: RequestContext,
+  publicUrl: string | undefined,
+  { needsOrigin = false }: { readonly needsOrigin?: boolean } = {},
+): void {
+  if (isCrossSite(request, publicUrl) ?? needsOrigin)
+    throw new HttpError(
+      'CROSS_SITE',
+      'actions are not accepted from other sites',
+      "behind a reverse proxy, set api.publicUrl to the dashboard's address",
+    );
+}
+
+function isCrossSite({ req }: RequestContext, publicUrl: string | undefined): boolean | null {
   const site = req.header('Sec-Fetch-Site');
   // Browsers set this header themselves, and it stays correct if a reverse proxy rewrites the host.
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   const origin = req.header('Origin');
-  if (origin === undefined) return false;
+  if (origin === undefined) return null;
   const host = URL.parse(origin)?.host;
   return !host || ![req.header('Host'), publicUrl && URL.parse(publicUrl)?.host].includes(host);
-}
-
-/** Counts only failed authentications, so that a flood cannot lock out valid clients behind the same proxy. */
-export function limitFailures(limits: Limits): MiddlewareHandler<ServerEnv> {
-  const limiter = new RateLimiter(limits.failureRate);
-  return async (request, next) => {
-    await next();
-    if (request.res.status === 401) limiter.take(getAddress(request));
-  };
 }

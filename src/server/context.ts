@@ -1,16 +1,20 @@
 // What the server's handlers receive.
+import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context, Hono } from 'hono';
 import type { App } from '../app/app.ts';
+import type { Role } from '../core/sign-in/roles.ts';
 import type { Log } from '../core/status/log-entry.ts';
 
-export type Role = 'read-only' | 'operator';
+export type { Role };
 
 /** Who made a request. */
 export interface Caller {
   /** A token's name, or the address of a person who signed in. Record it with each action. */
   readonly name: string;
   readonly role: Role;
+  /** Absent for a token, also if a browser has signed in with it. */
+  readonly isPerson?: true;
 }
 
 export interface ServerEnv {
@@ -30,7 +34,7 @@ export interface StreamMessage {
 }
 
 export interface EventStream {
-  /** Aborts when the client leaves, reads too slowly or loses its token, and when the server stops. */
+  /** Aborts when the client leaves, reads too slowly or loses its role, and when the server stops. */
   readonly signal: AbortSignal;
   /** Never waits or throws. A client that falls too far behind is disconnected. */
   send(message: StreamMessage): void;
@@ -50,6 +54,8 @@ export interface ServerContext {
   readonly forceStop: AbortSignal;
   /** Returns the current webhook secrets: none if it is unset or unreadable, and several during a rotation. */
   readonly readWebhookSecrets: () => readonly string[];
+  /** Paces the work on a webhook's body. Resolves to false if the client has left. */
+  readonly waitForWebhookTurn: (incoming: IncomingMessage) => Promise<boolean>;
   /**
    * Responds with server-sent events until `produce` ends, and adds heartbeats. An error of `produce` is sent as the
    * event `error`. Throws a 503 if too many streams are open.

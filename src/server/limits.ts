@@ -5,6 +5,13 @@ export interface Rate {
   readonly burst: number;
 }
 
+export interface TimeShare {
+  /** The part of the controller's thread, from 0 to 1. */
+  readonly share: number;
+  /** The work that may run at full speed after a quiet time. */
+  readonly burstMs: number;
+}
+
 export interface Limits {
   /** The webhook has a limit of its own. */
   readonly bodyBytes: number;
@@ -19,6 +26,10 @@ export interface Limits {
   readonly tokenRate: Rate;
   /** For the failed authentications of each client address. */
   readonly failureRate: Rate;
+  /** For all requests with a valid token or session together. */
+  readonly callerTime: TimeShare;
+  /** For each of the other lanes. */
+  readonly strangerTime: TimeShare;
   readonly connections: number;
   /** Authenticated requests in progress, streams included. */
   readonly requests: number;
@@ -39,6 +50,8 @@ export const LIMITS: Limits = {
   stalledMs: 30_000,
   tokenRate: { perSecond: 50, burst: 300 },
   failureRate: { perSecond: 5, burst: 100 },
+  callerTime: { share: 0.25, burstMs: 2_000 },
+  strangerTime: { share: 0.05, burstMs: 500 },
   connections: 512,
   requests: 384,
   streams: 100,

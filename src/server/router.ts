@@ -1,30 +1,28 @@
 // Assembles the routes and the checks in front of them.
 import { Hono } from 'hono';
 import { compress } from 'hono/compress';
-import { limitFailures, requireToken } from './access.ts';
+import type { IdentityProvider } from '../core/sign-in/identity-provider.ts';
+import { type Access, requireCaller } from './access.ts';
 import { mountApi } from './api/mount-api.ts';
-import type { Connections } from './connections.ts';
 import type { Router, ServerContext } from './context.ts';
 import { mountDashboard } from './dashboard-files.ts';
 import { HttpError, toErrorResponse } from './errors.ts';
-import type { Limits } from './limits.ts';
 import { mountMetrics } from './metrics.ts';
 import { limitBody } from './request-body.ts';
-import type { Tokens } from './tokens.ts';
+import { mountOidc } from './sign-in/oidc-routes.ts';
+import { mountSession } from './sign-in/session-routes.ts';
 import { mountWebhook } from './webhook.ts';
 
 export interface RouterOptions {
-  readonly tokens: Tokens;
-  readonly limits: Limits;
-  readonly connections: Connections;
-  readonly publicUrl: string | undefined;
+  /** Required with `settings.oidc`. */
+  readonly identityProvider?: IdentityProvider;
   readonly dashboardDirectory: string;
   /** Adds routes besides those of `MOUNTS`, behind the same checks. */
   readonly mount?: (router: Router, context: ServerContext) => void;
 }
 
-export function createRouter(context: ServerContext, options: RouterOptions): Router {
-  const { limits } = options;
+export function createRouter(context: ServerContext, access: Access, options: RouterOptions): Router {
+  const { limits, settings, failures } = access;
   const router: Router = new Hono();
   router.onError((error, { req }) => toErrorResponse(error, context, req.url));
   router.notFound(() =>
@@ -38,8 +36,14 @@ export function createRouter(context: ServerContext, options: RouterOptions): Ro
       : request.text('not ready\n', 503),
   );
 
-  router.use(limitFailures(limits));
-  const checks = [requireToken(options), limitBody(limits.bodyBytes), compress({ encoding: 'gzip' })] as const;
+  mountSession(router, access);
+  if (settings.oidc && options.identityProvider)
+    mountOidc(router, context, access, settings.oidc, options.identityProvider);
+  router.use('/webhook', async (request, next) => {
+    await next();
+    if (request.res.status === 401) failures.record(request);
+  });
+  const checks = [requireCaller(access), limitBody(limits.bodyBytes), compress({ encoding: 'gzip' })] as const;
   router.use('/api/*', ...checks);
   router.use('/metrics', ...checks);
   for (const mount of MOUNTS) mount(router, context);
@@ -48,5 +52,5 @@ export function createRouter(context: ServerContext, options: RouterOptions): Ro
   return router;
 }
 
-/** Lists the routes. Below /api/ and for /metrics, the router first checks the token, role, origin and limits. */
+/** Lists the routes. Below /api/ and for /metrics, the router first checks the caller, role, origin and limits. */
 const MOUNTS: readonly ((router: Router, context: ServerContext) => void)[] = [mountMetrics, mountWebhook, mountApi];

@@ -1,27 +1,33 @@
 // Starts and stops the controller's HTTP server.
-import { createServer, type Server, type ServerOptions } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerOptions } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
 import type { App } from '../app/app.ts';
-import { formatListenAddress, type ListenAddress } from '../core/spec/listen-address.ts';
+import { formatListenAddress } from '../core/spec/listen-address.ts';
 import type { Log } from '../core/status/log-entry.ts';
+import { type Access, findCaller } from './access.ts';
+import { ClientAddresses } from './client-address.ts';
 import { Connections } from './connections.ts';
 import type { ServerContext } from './context.ts';
+import { createLanes, selectLane } from './lanes.ts';
 import { LIMITS, type Limits } from './limits.ts';
 import { listen } from './listen.ts';
 import { createRouter, type RouterOptions } from './router.ts';
 import { createSecretReader } from './secret-reader.ts';
 import { DEFAULT_HEADERS } from './security-headers.ts';
 import type { ServerSettings } from './settings.ts';
+import { Failures } from './sign-in/failures.ts';
+import { Sessions } from './sign-in/sessions.ts';
 import { Streams } from './streams.ts';
 import { createTlsServer } from './tls.ts';
-import { NO_TOKEN_HELP, Tokens } from './tokens.ts';
+import { Tokens } from './tokens.ts';
+import { listWarnings } from './warnings.ts';
 
 /** The time for the last responses to reach their clients when the server closes. */
 const CLOSE_GRACE_MS = 1_000;
 
 export interface StartOptions
   extends Pick<ServerContext, 'version' | 'log' | 'redact' | 'stop' | 'forceStop'>,
-    Pick<RouterOptions, 'dashboardDirectory' | 'mount'> {
+    RouterOptions {
   readonly app: App;
   readonly settings: ServerSettings;
   /** Registers a secret value for `redact`. */
@@ -45,12 +51,27 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const stop = AbortSignal.any([options.stop, closing.signal]);
   const tokens = new Tokens(settings.tokens, { log, hide });
   const connections = new Connections(limits.connections);
-  const streams = new Streams({ limits, tokens, connections, stop, log, redact });
-  const { webhookSecret, publicUrl } = settings;
+  const addresses = new ClientAddresses(settings.trustedProxies ?? []);
+  const sessions = new Sessions(app, tokens, settings, log);
+  const failures = new Failures(limits.failureRate, addresses, log);
+  const access: Access = { settings, limits, tokens, sessions, addresses, failures, connections };
+  const isCaller = (incoming: IncomingMessage): boolean => {
+    try {
+      return findCaller(access, incoming) !== null;
+    } catch {
+      // The router meets the same failure to read a session, and reports it.
+      return false;
+    }
+  };
+  const streams = new Streams({ limits, isCaller, connections, stop, log, redact });
+  const lanes = createLanes(limits);
+  const waitForWebhookTurn = (incoming: IncomingMessage): Promise<boolean> => lanes.webhooks.waitForTurn(incoming);
+  const { webhookSecret } = settings;
   const readWebhookSecrets = webhookSecret ? createSecretReader(webhookSecret, 'secret', { log, hide }) : () => [];
   const router = createRouter(
-    { app, version, log, redact, stop, forceStop, readWebhookSecrets, openStream: streams.open },
-    { ...options, tokens, limits, connections, publicUrl },
+    { app, version, log, redact, stop, forceStop, readWebhookSecrets, waitForWebhookTurn, openStream: streams.open },
+    access,
+    options,
   );
 
   const httpOptions: ServerOptions = {
@@ -80,20 +101,22 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     outgoing.setTimeout(limits.stalledMs, () => {
       if (outgoing.writableLength > 0) incoming.socket.destroy();
     });
-    respond(incoming, outgoing).catch(() => incoming.socket.destroy());
+    const lane = selectLane(incoming, isCaller);
+    // To keep the connection, Node.js would read and discard the rest of a refused body, however large it is.
+    if (lane !== 'callers' && mayHaveLargeBody(incoming, limits)) outgoing.shouldKeepAlive = false;
+    // A flood of new connections must not close that of a caller who waits for a turn.
+    if (lane === 'callers') void connections.protect({ incoming, outgoing });
+    lanes[lane]
+      .waitForTurn(incoming)
+      .then((isConnected) => (isConnected ? respond(incoming, outgoing) : undefined))
+      .catch(() => incoming.socket.destroy());
   });
   const address = await listen(server, settings.listen);
   server.on('error', (error) => log({ level: 'error', message: `the HTTP server failed: ${error.message}` }));
 
   const url = `${'path' in address ? '' : settings.tls ? 'https://' : 'http://'}${formatListenAddress(address)}`;
   log({ level: 'info', message: `listening on ${url}` });
-  if (!settings.tls && !isLocal(address))
-    log({
-      level: 'warning',
-      message: `${url} is plain HTTP beyond loopback, so tokens can be read on the network; set api.tls, or use a reverse proxy with TLS`,
-    });
-  if (settings.tokens.length === 0)
-    log({ level: 'warning', message: `no API token is set, so all requests for data are refused; ${NO_TOKEN_HELP}` });
+  for (const message of listWarnings(settings, address, url)) log({ level: 'warning', message });
 
   return {
     url,
@@ -111,4 +134,5 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   };
 }
 
-const isLocal = (address: ListenAddress): boolean => 'path' in address || /^(::ffff:)?127\.|^::1$/.test(address.host);
+const mayHaveLargeBody = ({ headers }: IncomingMessage, { bodyBytes }: Limits): boolean =>
+  headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > bodyBytes;

@@ -1,6 +1,12 @@
 // The settings from which the server is started.
+import type { RoleMembers } from '../core/sign-in/roles.ts';
 import type { ListenAddress } from '../core/spec/listen-address.ts';
 import type { Caller } from './context.ts';
+
+export const DEFAULT_SESSION_MS = 7 * 24 * 3_600_000;
+
+/** Stands for the address of a client of a Unix socket. */
+export const UNIX_PEER = 'unix';
 
 /** `setting` names the key or variable in messages. */
 export type SecretSource = { readonly setting: string } & ({ readonly file: string } | { readonly value: string });
@@ -14,6 +20,18 @@ export interface TlsSettings {
   readonly keyFile: string;
 }
 
+export interface OidcSettings {
+  readonly issuer: string;
+  readonly clientId: string;
+  readonly clientSecretFile?: string;
+  readonly caFile?: string;
+  readonly scopes?: readonly string[];
+  readonly groupsClaim: string;
+  readonly members: RoleMembers;
+  /** `publicUrl` without a final slash. */
+  readonly baseUrl: string;
+}
+
 export interface ServerSettings {
   readonly listen: ListenAddress;
   readonly tokens: readonly TokenSettings[];
@@ -21,4 +39,7 @@ export interface ServerSettings {
   readonly tls?: TlsSettings;
   /** The address at which browsers reach the server. */
   readonly publicUrl?: string;
+  readonly oidc?: OidcSettings;
+  readonly sessionLifetimeMs?: number;
+  readonly trustedProxies?: readonly string[];
 }

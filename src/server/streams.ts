@@ -1,10 +1,10 @@
 // Sends server-sent events, within the limits on open streams and on unsent data.
+import type { IncomingMessage } from 'node:http';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Connections } from './connections.ts';
 import type { EventStream, ServerContext, StreamMessage } from './context.ts';
 import { describeError, type ErrorReporting, refuseBusy } from './errors.ts';
 import type { Limits } from './limits.ts';
-import type { Tokens } from './tokens.ts';
 
 const HEADERS = {
   'Content-Type': 'text/event-stream; charset=utf-8',
@@ -15,7 +15,8 @@ const HEADERS = {
 
 export interface StreamOptions extends ErrorReporting {
   readonly limits: Limits;
-  readonly tokens: Tokens;
+  /** Never throws. */
+  readonly isCaller: (incoming: IncomingMessage) => boolean;
   readonly connections: Connections;
   readonly stop: AbortSignal;
 }
@@ -36,7 +37,7 @@ export class Streams {
   }
 
   readonly open: ServerContext['openStream'] = (request, produce) => {
-    const { limits, tokens, connections, stop } = this.#options;
+    const { limits, isCaller, connections, stop } = this.#options;
     if (stop.aborted) throw refuseBusy('the controller is shutting down');
     if (this.#open.size >= limits.streams) throw refuseBusy(`the limit of ${limits.streams} open streams is reached`);
     const { incoming, outgoing } = request.env;
@@ -56,7 +57,7 @@ export class Streams {
       ended.abort();
     };
     const heartbeat = setInterval(() => {
-      if (tokens.find(incoming.headers.authorization)) write(': heartbeat\n\n');
+      if (isCaller(incoming)) write(': heartbeat\n\n');
       else ended.abort();
     }, limits.heartbeatMs);
     signal.addEventListener('abort', () => {

@@ -1,5 +1,5 @@
-// Identifies the caller of a request by its bearer token.
-import { hash, timingSafeEqual } from 'node:crypto';
+// Identifies a caller by their token.
+import { createHmac, hash, timingSafeEqual } from 'node:crypto';
 import type { Caller } from './context.ts';
 import { HttpError } from './errors.ts';
 import { createSecretReader, type SecretReporting } from './secret-reader.ts';
@@ -7,6 +7,12 @@ import type { TokenSettings } from './settings.ts';
 
 export const NO_TOKEN_HELP =
   "set api.tokenFile in the controller's windlass.yaml, or WINDLASS_API_TOKEN in its environment, and restart it";
+
+export const readBearerToken = (authorization: string | undefined): string | undefined =>
+  /^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1];
+
+export const createProof = (cookie: string, token: string): string =>
+  createHmac('sha256', cookie).update(token).digest('hex');
 
 export class Tokens {
   readonly #tokens: readonly { readonly caller: Caller; readonly read: () => readonly string[] }[];
@@ -18,28 +24,39 @@ export class Tokens {
     }));
   }
 
-  /** Takes the value of the Authorization header. A value that several tokens share gets the lesser role. */
+  /** Takes the value of the Authorization header. */
   find(authorization: string | undefined): Caller | null {
-    const presented = /^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1];
-    if (presented === undefined) return null;
+    const presented = readBearerToken(authorization);
+    return presented === undefined ? null : this.findByValue(presented);
+  }
+
+  findByValue(presented: string): Caller | null {
+    return this.#match(presented, (value) => value);
+  }
+
+  /** Finds the token with which a session was started, as long as that value is still valid. */
+  findByProof(cookie: string, proof: string): Caller | null {
+    return this.#match(proof, (value) => createProof(cookie, value));
+  }
+
+  /** A value that several tokens share gets the lesser role. */
+  #match(presented: string, transform: (value: string) => string): Caller | null {
     // Comparing digests of all tokens hides their length and which of them matched.
     const digest = hash('sha256', presented, 'buffer');
     const matches = this.#tokens.flatMap(({ caller, read }) =>
-      read().flatMap((value) => (timingSafeEqual(digest, hash('sha256', value, 'buffer')) ? caller : [])),
+      read().flatMap((value) => (timingSafeEqual(digest, hash('sha256', transform(value), 'buffer')) ? caller : [])),
     );
     return matches.find(({ role }) => role === 'read-only') ?? matches[0] ?? null;
   }
 
-  /** Like `find`, but throws a 401. */
-  authenticate(authorization: string | undefined): Caller {
-    const caller = this.find(authorization);
-    if (caller) return caller;
+  /** Returns the 401 for a request that has no caller. */
+  explainRefusal(authorization: string | undefined): HttpError {
     const refuse = (message: string, help: string): HttpError =>
       new HttpError('UNAUTHORIZED', message, help, { 'WWW-Authenticate': 'Bearer realm="windlass"' });
-    if (this.#tokens.length === 0) throw refuse('the controller has no API token', NO_TOKEN_HELP);
+    if (this.#tokens.length === 0) return refuse('the controller has no API token', NO_TOKEN_HELP);
     if (this.#tokens.every(({ read }) => read().length === 0))
-      throw refuse('the controller has no usable API token', "the controller's log names the problem");
-    throw refuse(
+      return refuse('the controller has no usable API token', "the controller's log names the problem");
+    return refuse(
       authorization === undefined ? 'a bearer token is required' : 'the token is not valid',
       "send one of the controller's tokens in the header `Authorization: Bearer TOKEN`",
     );

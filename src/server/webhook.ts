@@ -21,7 +21,8 @@ const refuseLarge = (): HttpError =>
     'run `windlass reconcile --all`',
   );
 
-export function mountWebhook(router: Router, { app, log, readWebhookSecrets }: ServerContext): void {
+export function mountWebhook(router: Router, context: ServerContext): void {
+  const { app, log, readWebhookSecrets } = context;
   let hasWarned = false;
   router.post('/webhook', async (request) => {
     const header = (name: string): string | undefined => request.req.header(name);
@@ -34,7 +35,7 @@ export function mountWebhook(router: Router, { app, log, readWebhookSecrets }: S
     const verifiers = secrets.flatMap((secret) => createDeliveryVerifier(secret, header, app.system.nowMs()) ?? []);
     if (verifiers.length === 0) throw refuseUnverified();
     if (Number(header('content-length')) > MAX_BODY_BYTES) throw refuseLarge();
-    await hashBody(request.env.incoming, verifiers);
+    await hashBody(context, request.env.incoming, verifiers);
     if (!verifiers.some((verifier) => verifier.isAuthentic())) throw refuseUnverified();
     if (!callsForFetch(header)) return request.json({ status: 'ignored' });
     app.serving.notifyWebhook();
@@ -47,12 +48,18 @@ export function mountWebhook(router: Router, { app, log, readWebhookSecrets }: S
   });
 }
 
-async function hashBody(incoming: IncomingMessage, verifiers: readonly DeliveryVerifier[]): Promise<void> {
+async function hashBody(
+  { waitForWebhookTurn }: ServerContext,
+  incoming: IncomingMessage,
+  verifiers: readonly DeliveryVerifier[],
+): Promise<void> {
   let size = 0;
   try {
     for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
       size += chunk.length;
       if (size > MAX_BODY_BYTES) break;
+      // Anyone can send a large body with a wrong signature. The first chunk belongs to the request's own turn.
+      if (size > chunk.length) await waitForWebhookTurn(incoming);
       for (const verifier of verifiers) verifier.update(chunk);
     }
   } catch {

@@ -4,7 +4,6 @@ import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import type { AxeResults } from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { until } from '../e2e/fleet.ts';
 import type { PrivateNetwork } from './private-network.ts';
 import type { SampleFleet } from './sample-fleet.ts';
 
@@ -74,9 +73,7 @@ export async function openPage(
   if (token === 'none') await page.goto(`${sample.url}/#${route}`);
   else {
     await page.goto(`${sample.url}/#token=${sample.tokens[token]}`);
-    // The page removes the token while it loads, so ask the page instead of waiting for a navigation event.
-    const readState = async () => ({ hash: await page.evaluate<string>('location.hash'), problems });
-    await until(readState, ({ hash }) => !hash.includes('token='), 30_000);
+    await page.getByRole('button', { name: 'Sign out' }).waitFor({ state: 'attached' });
     if (route !== '/') await page.goto(`${sample.url}/#${route}`);
   }
   return { page, problems };

@@ -94,7 +94,7 @@ export function setUpDashboard(): Dashboard {
 async function serveOwnBuild(page: Page, url: string): Promise<void> {
   const policy = (await fetch(url)).headers.get('content-security-policy') ?? '';
   await page.route(
-    ({ pathname }) => !pathname.startsWith('/api/'),
+    ({ pathname }) => !/^\/(api\/|oidc\/|session$)/.test(pathname),
     (route) => {
       const { pathname } = new URL(route.request().url());
       if (pathname !== '/') return route.fulfill({ path: join(BUILD_FOLDER, pathname) });

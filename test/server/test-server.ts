@@ -11,8 +11,10 @@ export const OPERATOR_TOKEN = 'operator-token-0123456789';
 export const READ_ONLY_TOKEN = 'read-only-token-0123456789';
 export const WEBHOOK_SECRET = 'webhook-secret-0123456789';
 
+const WHOLE_THREAD = { share: 1, burstMs: 1_000 };
+
 export interface TestServerOptions
-  extends Partial<Pick<StartOptions, 'app' | 'limits' | 'mount' | 'dashboardDirectory'>> {
+  extends Partial<Pick<StartOptions, 'app' | 'limits' | 'mount' | 'dashboardDirectory' | 'identityProvider'>> {
   readonly settings?: Partial<ServerSettings>;
 }
 
@@ -42,6 +44,8 @@ export async function startTestServer(sim: SimEnvironment, options: TestServerOp
   const server = await startServer({
     dashboardDirectory: join(sim.dir, 'dashboard'),
     ...options,
+    // A test sends its requests one after the other, so a smaller share would only make it wait.
+    limits: { callerTime: WHOLE_THREAD, strangerTime: WHOLE_THREAD, ...options.limits },
     app,
     settings: {
       listen: { host: '127.0.0.1', port: 0 },

@@ -105,6 +105,7 @@ const KEYS = {
     salt: 'salt',
     overlay: 'overlay',
     storeSecrets: 'store-secret/',
+    sessions: 'session/',
     engines: 'engine/',
     clusters: 'cluster/',
     pendingTriggers: 'nudge/',

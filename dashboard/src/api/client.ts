@@ -1,6 +1,5 @@
 // Calls /api/v1. URLs are relative, so that the dashboard also works below a path of a reverse proxy.
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { credentials, signOut } from './token.ts';
 
 export type Params = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -21,8 +20,6 @@ export class ApiError extends Error {
 interface RequestOptions {
   readonly params?: Params | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** A token to try instead of the current one. */
-  readonly token?: string;
 }
 
 /** Returns the API path of a stack, or of something below it: `stackPath('web@edge', 'history')`. */
@@ -60,7 +57,7 @@ interface StreamOptions extends RequestOptions {
   readonly onActivity?: () => void;
 }
 
-/** Reads server-sent events until the server ends the stream. `EventSource` cannot send the token in a header. */
+/** Reads server-sent events until the server ends the stream. `EventSource` would hide heartbeats and errors. */
 export async function readStream(path: string, options: StreamOptions): Promise<void> {
   await readEvents(await send(path, options, { headers: { accept: 'text/event-stream' } }), options);
 }
@@ -74,28 +71,25 @@ async function readEvents(response: Response, { onMessage, onActivity }: StreamO
   }
 }
 
-async function send(
-  path: string,
-  { params = {}, signal, token = credentials.get().token ?? '' }: RequestOptions,
-  init: RequestInit & { readonly headers: Record<string, string> },
-): Promise<Response> {
-  const url = new URL(`api/v1/${path}`, document.baseURI);
-  for (const [name, value] of Object.entries(params))
-    if (value !== undefined) url.searchParams.set(name, String(value));
-  // `fetch` throws on a header value outside this range, which would look like a network failure.
-  const response = /^[\x20-\x7e]+$/.test(token)
-    ? await fetch(url, {
-        ...init,
-        headers: { ...init.headers, authorization: `Bearer ${token}` },
-        cache: 'no-store',
-        signal: signal ?? null,
-      }).catch((error: unknown) => {
-        if (signal?.aborted) throw error;
-        throw new ApiError(0, 'UNREACHABLE', 'cannot reach the controller', 'check that `windlass run` is running');
-      })
-    : new Response(null, { status: 401 });
+function send(path: string, { params = {}, signal }: RequestOptions, init: RequestInit): Promise<Response> {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(params)) if (value !== undefined) query.set(name, String(value));
+  return request(`api/v1/${path}${query.size > 0 ? `?${query}` : ''}`, { ...init, signal: signal ?? null });
+}
+
+const unauthorized = new EventTarget();
+export const onUnauthorized = (listener: () => void): void => unauthorized.addEventListener('response', listener);
+
+/** Takes a path below the page's own. Throws an ApiError unless the status is 2xx. */
+export async function request(path: string, init: RequestInit = {}): Promise<Response> {
+  // The document's own URL may contain the password for a proxy, which `fetch` refuses.
+  const url = new URL(path, location.origin + location.pathname);
+  const response = await fetch(url, { ...init, cache: 'no-store' }).catch((error: unknown) => {
+    if (init.signal?.aborted) throw error;
+    throw new ApiError(0, 'UNREACHABLE', 'cannot reach the controller', 'check that `windlass run` is running');
+  });
   if (response.ok) return response;
-  if (response.status === 401 && token === credentials.get().token) signOut({ wasRejected: true });
+  if (response.status === 401) unauthorized.dispatchEvent(new Event('response'));
   throw await readError(response);
 }
 

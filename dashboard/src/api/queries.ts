@@ -4,7 +4,7 @@ import type { StackSummary } from '../../../src/app/stacks/status.ts';
 import type { Session } from '../../../src/server/api/results.ts';
 import { ApiError, getJson, type Params, postJson } from './client.ts';
 import { setControllerTime } from './clock.ts';
-import { credentials } from './token.ts';
+import { access } from './session.ts';
 
 const isTransient = (error: Error): boolean => error instanceof ApiError && [0, 429].includes(error.status);
 
@@ -20,8 +20,8 @@ export const queryClient = new QueryClient({
   },
 });
 
-// The data of one token must not be shown to the next.
-credentials.subscribe(() => queryClient.clear());
+// The data of one session must not be shown in the next.
+access.subscribe(() => queryClient.clear());
 
 export interface QueryOptions {
   readonly params?: Params;

@@ -3,13 +3,13 @@ import { Anchor } from '@mantine/core';
 import { lazy, Suspense, useEffect } from 'react';
 import { Route, Router, Switch } from 'wouter';
 import { keepConnected } from '../api/live.ts';
-import { credentials, decodeSegment } from '../api/token.ts';
+import { access } from '../api/session.ts';
 import { Page } from '../components/page.tsx';
 import { EmptyState, LoadingState } from '../components/states.tsx';
 import OverviewPage from '../pages/overview.tsx';
 import { ErrorBoundary } from './error-boundary.tsx';
 import { Layout } from './layout.tsx';
-import { useHashPath, useHashQuery } from './location.ts';
+import { decodeSegment, useHashPath, useHashQuery } from './location.ts';
 import { SignIn } from './sign-in.tsx';
 
 const StackPage = lazy(() => import('../pages/stack.tsx'));
@@ -19,8 +19,9 @@ const BackupsPage = lazy(() => import('../pages/backups.tsx'));
 const RequestsPage = lazy(() => import('../pages/requests.tsx'));
 
 export function App() {
-  const { token, wasRejected } = credentials.useValue();
-  return token === null ? <SignIn wasRejected={wasRejected} /> : <Pages key={token} />;
+  const current = access.useValue();
+  if (current === null) return <LoadingState />;
+  return current.isSignedIn ? <Pages /> : <SignIn access={current} />;
 }
 
 function Pages() {

@@ -1,16 +1,16 @@
 // The frame around every page: navigation, connection state, theme and sign-out.
-import { ActionIcon, Text } from '@mantine/core';
+import { Text } from '@mantine/core';
 import { useWindowEvent } from '@mantine/hooks';
-import { Activity, Archive, FilePenLine, Layers, LogOut, Server } from 'lucide-react';
+import { Activity, Archive, FilePenLine, Layers, Server } from 'lucide-react';
 import { type ReactNode, useEffect, useRef } from 'react';
 import { flushSync } from 'react-dom';
 import type { RequestCounts } from '../../../src/app/requests/count.ts';
 import { useConnection } from '../api/live.ts';
 import { useApi, useSession } from '../api/queries.ts';
-import { signOut } from '../api/token.ts';
 import logo from '../logo.svg';
 import { ConnectionIndicator, DisconnectedBanner } from './connection.tsx';
 import { navigate, useHashPath } from './location.ts';
+import { SignOutButton } from './sign-in.tsx';
 import { ThemeToggle } from './theme-toggle.tsx';
 
 const SECTIONS = [
@@ -78,9 +78,7 @@ export function Layout({ children }: { readonly children: ReactNode }) {
             </Text>
           )}
           <ThemeToggle />
-          <ActionIcon variant="default" size="lg" aria-label="Sign out" title="Sign out" onClick={() => signOut()}>
-            <LogOut size={17} />
-          </ActionIcon>
+          <SignOutButton />
         </div>
       </header>
       <main ref={main} tabIndex={-1} className="content">

@@ -35,3 +35,12 @@ function updateQuery(changes: Readonly<Record<string, string | null>>): void {
 /** Returns the `href` of a stack's page, or of one of its tabs. */
 export const stackHref = (id: string, tab?: string): string =>
   `#/stacks/${encodeURIComponent(id).replaceAll('%40', '@')}${tab === undefined ? '' : `/${tab}`}`;
+
+/** A malformed escape is kept as it was typed. */
+export function decodeSegment(encoded: string): string {
+  try {
+    return decodeURIComponent(encoded);
+  } catch {
+    return encoded;
+  }
+}

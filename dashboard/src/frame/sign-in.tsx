@@ -1,61 +1,101 @@
-// Asks for an API token, and checks it before keeping it.
-import { Button, Code, Group, Paper, PasswordInput, Stack, Text, Title } from '@mantine/core';
+// The sign-in page, with the identity provider and the form for an API token, and the button that signs out.
+import {
+  ActionIcon,
+  Alert,
+  Button,
+  Code,
+  Divider,
+  Group,
+  Paper,
+  PasswordInput,
+  Stack,
+  Text,
+  Title,
+  Tooltip,
+} from '@mantine/core';
 import { useDocumentTitle } from '@mantine/hooks';
 import { useMutation } from '@tanstack/react-query';
+import { LogOut } from 'lucide-react';
 import { useState } from 'react';
-import { ApiError, getJson } from '../api/client.ts';
-import { signIn } from '../api/token.ts';
+import { type Access, signIn, signOut } from '../api/session.ts';
 import logo from '../logo.svg';
+import { useHashPath, useHashQuery } from './location.ts';
 import { ThemeToggle } from './theme-toggle.tsx';
 
-const REJECTED = 'The controller does not accept this token.';
-
-export function SignIn({ wasRejected }: { readonly wasRejected: boolean }) {
+export function SignIn({ access: { provider, acceptsTokens, problem } }: { readonly access: Access }) {
   useDocumentTitle('Sign in · Windlass');
   const [typed, setTyped] = useState('');
-  const check = useMutation({
-    mutationFn: (token: string) => getJson('session', { token }),
-    onSuccess: (_, token) => signIn(token),
-  });
-  const isRejected = check.error instanceof ApiError ? check.error.status === 401 : wasRejected && check.isIdle;
+  const check = useMutation({ mutationFn: signIn });
+  const [path] = useHashPath();
+  const query = useHashQuery();
+  const route = query === '' ? path : `${path}?${query}`;
   return (
     <main className="sign-in">
       <Paper withBorder p="xl" w="100%" maw={400}>
-        <form
-          onSubmit={(event) => {
-            event.preventDefault();
-            check.mutate(typed.trim());
-          }}
-        >
-          <Stack>
-            <Group gap="sm" wrap="nowrap">
-              <img src={logo} alt="" width={32} height={32} />
-              <Title order={1} size="h3" flex={1}>
-                Sign in to Windlass
-              </Title>
-              <ThemeToggle />
-            </Group>
-            <PasswordInput
-              label="API token"
-              autoComplete="current-password"
-              autoFocus
-              required
-              withAsterisk={false}
-              value={typed}
-              onChange={(event) => setTyped(event.currentTarget.value)}
-              error={isRejected ? REJECTED : check.error?.message}
-              errorProps={{ role: 'alert' }}
-            />
-            <Button type="submit" loading={check.isPending}>
-              Sign in
+        <Stack>
+          <Group gap="sm" wrap="nowrap">
+            <img src={logo} alt="" width={32} height={32} />
+            <Title order={1} size="h3" flex={1}>
+              Sign in to Windlass
+            </Title>
+            <ThemeToggle />
+          </Group>
+          {problem !== undefined && check.isIdle && <Alert color="red">{problem}</Alert>}
+          {provider && (
+            <Button component="a" href={`${provider.url}?return=${encodeURIComponent(route)}`}>
+              Continue with {provider.name}
             </Button>
-            <Text size="sm" c="dimmed">
-              Use the token from the controller's <Code>api.tokenFile</Code> or <Code>api.readOnlyTokenFile</Code>. It
-              is kept until you close this tab.
-            </Text>
-          </Stack>
-        </form>
+          )}
+          {provider && acceptsTokens && <Divider label="or" />}
+          {(acceptsTokens || !provider) && (
+            <form
+              onSubmit={(event) => {
+                event.preventDefault();
+                check.mutate(typed.trim());
+              }}
+            >
+              <Stack>
+                <PasswordInput
+                  label="API token"
+                  autoComplete="current-password"
+                  autoFocus={!provider}
+                  required
+                  withAsterisk={false}
+                  value={typed}
+                  onChange={(event) => setTyped(event.currentTarget.value)}
+                  error={check.error?.message}
+                  errorProps={{ role: 'alert' }}
+                />
+                <Button type="submit" variant={provider ? 'default' : 'filled'} loading={check.isPending}>
+                  Sign in
+                </Button>
+                <Text size="sm" c="dimmed">
+                  Use the token from the controller's <Code>api.tokenFile</Code> or <Code>api.readOnlyTokenFile</Code>.
+                </Text>
+              </Stack>
+            </form>
+          )}
+        </Stack>
       </Paper>
     </main>
+  );
+}
+
+/** Only the controller can end a session, so the button says when that failed. */
+export function SignOutButton() {
+  const { mutate, error, reset } = useMutation({ mutationFn: signOut });
+  return (
+    <Tooltip label={`You are still signed in: ${error?.message}`} opened={error !== null} position="bottom-end">
+      <ActionIcon
+        variant="default"
+        size="lg"
+        aria-label="Sign out"
+        title="Sign out"
+        onClick={() => mutate()}
+        onBlur={reset}
+      >
+        <LogOut size={17} />
+      </ActionIcon>
+    </Tooltip>
   );
 }

@@ -11,6 +11,7 @@ import { requireStack } from '../stacks/lookup.ts';
 import { getWebhookInbox } from '../system/webhook-inbox.ts';
 import { recordAction, resumeKeepingData, triggerController } from './actions.ts';
 import { planServedRollback, requestRollback } from './rollback.ts';
+import { createSessionStore } from './sessions.ts';
 import { SummaryCache } from './summary-cache.ts';
 
 export type { EventDelivery };
@@ -22,6 +23,7 @@ export function createServingService(ctx: OperationContext) {
     version: deps.settings.version,
     /** For what service methods return unredacted, such as a part of their details. */
     redact,
+    sessions: createSessionStore(ctx),
     summaries: new SummaryCache(ctx),
     requireStack: expose(ctx, requireStack),
     recordAction: expose(ctx, recordAction),

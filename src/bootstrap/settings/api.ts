@@ -1,9 +1,22 @@
 // Parses the settings of the HTTP server.
+import { isIP } from 'node:net';
 import { resolve } from 'node:path';
+import { parseDuration } from '../../core/spec/duration.ts';
 import type { Controller } from '../../core/spec/kinds/controller.ts';
 import { parseListenAddress } from '../../core/spec/listen-address.ts';
 import { UsageError } from '../../core/usage-error.ts';
-import type { SecretSource, ServerSettings, TokenSettings } from '../../server/settings.ts';
+import {
+  type OidcSettings,
+  type SecretSource,
+  type ServerSettings,
+  type TokenSettings,
+  UNIX_PEER,
+} from '../../server/settings.ts';
+
+type Api = NonNullable<Controller['api']>;
+
+const MIN_SESSION_MS = 1_000;
+const MAX_SESSION_MS = 365 * 24 * 3_600_000;
 
 /** Returns null if the server is off. Only `windlass run` calls this, so that its errors stop no other command. */
 export function parseApi(api: Controller['api'] = {}, listenFlag: string | undefined): ServerSettings | null {
@@ -39,7 +52,48 @@ export function parseApi(api: Controller['api'] = {}, listenFlag: string | undef
     ...(webhookSecret && { webhookSecret }),
     ...(api.tls && { tls: { certFile: resolve(api.tls.certFile), keyFile: resolve(api.tls.keyFile) } }),
     ...(api.publicUrl !== undefined && { publicUrl: api.publicUrl }),
+    ...(api.oidc && { oidc: parseOidc(api.oidc, api.publicUrl) }),
+    ...(api.sessionLifetime !== undefined && { sessionLifetimeMs: parseSessionLifetime(api.sessionLifetime) }),
+    ...(api.trustedProxies && { trustedProxies: api.trustedProxies.map(checkProxy) }),
   };
+}
+
+function parseOidc(oidc: NonNullable<Api['oidc']>, publicUrl: string | undefined): OidcSettings {
+  const { issuer, clientId, clientSecretFile, caFile, scopes, groupsClaim = 'groups', operator, readOnly } = oidc;
+  if (!URL.canParse(issuer)) throw new UsageError(`windlass.yaml: api.oidc.issuer: "${issuer}" is not a valid URL`);
+  const base = URL.parse(publicUrl ?? '');
+  if (base === null)
+    throw new UsageError(
+      "windlass.yaml: api.oidc needs api.publicUrl: set it to the dashboard's address, to which the provider sends people back",
+    );
+  const nobody = { groups: [], emails: [] };
+  return {
+    issuer,
+    clientId,
+    ...(clientSecretFile !== undefined && { clientSecretFile: resolve(clientSecretFile) }),
+    ...(caFile !== undefined && { caFile: resolve(caFile) }),
+    ...(scopes && { scopes }),
+    groupsClaim,
+    members: { operator: { ...nobody, ...operator }, 'read-only': { ...nobody, ...readOnly } },
+    baseUrl: base.href.replace(/\/+$/, ''),
+  };
+}
+
+function parseSessionLifetime(text: string): number {
+  const ms = parseDuration(text) ?? 0;
+  if (ms < MIN_SESSION_MS || ms > MAX_SESSION_MS)
+    throw new UsageError(`windlass.yaml: api.sessionLifetime must be from 1s to 365d, not ${text}`);
+  return ms;
+}
+
+function checkProxy(entry: string, index: number): string {
+  const [address = '', bits = '0'] = entry.split('/');
+  const version = isIP(address);
+  if (entry !== UNIX_PEER && (version === 0 || Number(bits) > (version === 4 ? 32 : 128)))
+    throw new UsageError(
+      `windlass.yaml: api.trustedProxies[${index}] takes an IP address, a network such as 172.18.0.0/16, or unix, not "${entry}"`,
+    );
+  return entry;
 }
 
 function findSecret(

@@ -1,4 +1,5 @@
 // The values that belong to the controller and its state directory as a whole.
+import type { StoredSession } from '../../core/sign-in/session.ts';
 import type { StateStore } from '../../ports/store.ts';
 import type { EngineRecord } from '../records/engine.ts';
 import type { Pin } from '../records/files.ts';
@@ -17,6 +18,8 @@ export function defineControllerScope(store: StateStore) {
     overlay: new SingleValue<Pin>(store, 'overlay'),
     /** The values of external secret stores, encrypted with the controller's age key, by reference. */
     storeSecrets: new Repository<string>(store, 'store-secret/'),
+    /** The sessions of the dashboard, by the SHA-256 of their cookie. */
+    sessions: new Repository<StoredSession>(store, 'session/'),
     /** By node. */
     engines: new Repository<EngineRecord>(store, 'engine/'),
     /** The Swarm on which a node's Swarm stacks were deployed, by node. */

@@ -2,7 +2,15 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 
-const LAZY_LIBRARIES = ['xstate', 'minijinja-js', 'chokidar', 'isomorphic-git', 'openpgp', 'age-encryption'];
+const LAZY_LIBRARIES = [
+  'xstate',
+  'minijinja-js',
+  'chokidar',
+  'isomorphic-git',
+  'openpgp',
+  'age-encryption',
+  'openid-client',
+];
 
 const MODULES = [
   '../../../src/bootstrap/dependencies.ts',

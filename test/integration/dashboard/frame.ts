@@ -5,9 +5,9 @@ import { findRow } from './overview.ts';
 
 export function describeFrame(ui: Dashboard): void {
   describe('the frame', () => {
-    it('signs in to the page that was asked for, and forgets the token on signing out', async () => {
+    it('signs in to the page that was asked for, stays signed in in a new tab, and signs out', async () => {
       const { readOnly } = ui.sample.tokens;
-      const page = await ui.open('/nodes', { token: 'none', allowErrors: /status of 401/ });
+      const page = await ui.open('/nodes', { token: 'none', allowErrors: /status of 40[13]/ });
       const submit = async (token: string): Promise<void> => {
         await page.getByLabel('API token').fill(token);
         await page.keyboard.press('Enter');
@@ -16,6 +16,11 @@ export function describeFrame(ui: Dashboard): void {
       await page.getByRole('alert').getByText('does not accept').waitFor();
       await submit(` ${readOnly} `);
       await page.getByRole('heading', { name: 'Nodes' }).waitFor();
+      const tab = await page.context().newPage();
+      await tab.goto(`${ui.sample.url}/#/events`);
+      await tab.getByRole('heading', { name: 'Events' }).waitFor();
+      await tab.close();
+      expect(await page.evaluate('document.cookie')).toBe('');
       await page.getByRole('button', { name: 'Sign out' }).click();
       await page.getByLabel('API token').waitFor();
       expect(await page.evaluate('JSON.stringify([sessionStorage, localStorage])')).not.toContain(readOnly);

@@ -25,7 +25,7 @@ import {
 const VAULT_SECRET = 'vault/canary+7f3a 9c?';
 const ENV_SECRET = 'env/canary+41bd 02?';
 const REQUEST = 'purge-shop';
-const OPEN_PATHS = ['/healthz', '/readyz', '/*'];
+const OPEN_PATHS = ['/session', '/healthz', '/readyz', '/*'];
 
 const listForms = (secret: string): string[] => [
   secret,

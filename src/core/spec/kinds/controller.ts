@@ -348,6 +348,48 @@ const ApiToken = Type.Object(
   { ...strict, description: 'a named API token' },
 );
 
+const Claim = Type.String({ minLength: 1, maxLength: 500, description: 'text of up to 500 characters' });
+
+const RoleMembers = Type.Object(
+  {
+    groups: Type.Optional(Type.Array(Claim, { maxItems: 200, description: 'a list of up to 200 groups' })),
+    emails: Type.Optional(
+      Type.Array(
+        Type.String({ pattern: '^[^\\s@*]+@[^\\s@*]+$', description: 'an email address, without wildcards' }),
+        {
+          maxItems: 1000,
+          description: 'a list of up to 1,000 email addresses',
+        },
+      ),
+    ),
+  },
+  { ...strict, description: 'the people who have this role' },
+);
+
+const PlainHttpUrl = Type.String({
+  pattern: '^https?://[^\\s?#@/][^\\s?#@]{0,1000}$',
+  description: 'an http or https URL without a query',
+});
+
+const Oidc = Type.Object(
+  {
+    issuer: PlainHttpUrl,
+    clientId: Claim,
+    clientSecretFile: Type.Optional(Path),
+    caFile: Type.Optional(Path),
+    scopes: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[!-~]{1,200}$', description: 'a scope, without spaces' }), {
+        maxItems: 20,
+        description: 'a list of up to 20 scopes',
+      }),
+    ),
+    groupsClaim: Type.Optional(Claim),
+    operator: Type.Optional(RoleMembers),
+    readOnly: Type.Optional(RoleMembers),
+  },
+  { ...strict, description: 'the OpenID Connect provider' },
+);
+
 const Api = Type.Object(
   {
     listen: Type.Optional(
@@ -363,12 +405,18 @@ const Api = Type.Object(
     tls: Type.Optional(
       Type.Object({ certFile: Path, keyFile: Path }, { ...strict, description: 'the certificate and key for HTTPS' }),
     ),
-    publicUrl: Type.Optional(
-      Type.String({
-        pattern: '^https?://[^\\s?#@/][^\\s?#@]{0,1000}$',
-        description: 'an http or https URL without a query',
-      }),
+    publicUrl: Type.Optional(PlainHttpUrl),
+    trustedProxies: Type.Optional(
+      Type.Array(
+        Type.String({
+          pattern: '^(?:unix|[0-9a-fA-F:.]{2,45}(?:/[0-9]{1,3})?)$',
+          description: 'an IP address, a network such as 172.18.0.0/16, or `unix`',
+        }),
+        { maxItems: 100, description: 'a list of up to 100 addresses or networks' },
+      ),
     ),
+    sessionLifetime: Type.Optional(Duration),
+    oidc: Type.Optional(Oidc),
   },
   { ...strict, description: 'the HTTP interface' },
 );

@@ -1,0 +1,135 @@
+// Signs people in at an OpenID Connect provider, with the authorization code flow and PKCE.
+import * as oidc from 'openid-client';
+import { readAtMost } from '../../core/async/read-at-most.ts';
+import { getErrorMessage } from '../../core/fault.ts';
+import { asMap } from '../../core/json.ts';
+import type { IdentityProvider } from '../../core/sign-in/identity-provider.ts';
+import { readPerson } from '../../core/sign-in/roles.ts';
+import { readSmallFile } from '../http/credential-files.ts';
+import { loadTrust, openRequest } from '../http/outbound.ts';
+import { redactor } from '../process/redact.ts';
+
+const TIMEOUT_MS = 15_000;
+const MAX_RESPONSE_BYTES = 1024 * 1024;
+const MAX_SECRET_BYTES = 16 * 1024;
+/** Anyone can start a sign-in, so the provider is asked for its metadata at most this often. */
+const DISCOVERY_INTERVAL_MS = 5_000;
+
+export interface IdentityProviderOptions {
+  readonly issuer: string;
+  readonly clientId: string;
+  /** A public client has none. */
+  readonly clientSecretFile?: string;
+  readonly caFile?: string;
+  readonly scopes?: readonly string[];
+  readonly groupsClaim: string;
+}
+
+/** Contacts the provider only when someone signs in, so that its outage affects nothing else. */
+export function createIdentityProvider(options: IdentityProviderOptions): IdentityProvider {
+  let latest: { readonly configuration: Promise<oidc.Configuration>; readonly atMs: number } | null = null;
+  const configure = (): Promise<oidc.Configuration> => {
+    if (latest === null || performance.now() - latest.atMs > DISCOVERY_INTERVAL_MS)
+      latest = { configuration: discover(options), atMs: performance.now() };
+    return latest.configuration;
+  };
+  return {
+    begin: (redirectUrl, { state, nonce, codeVerifier }) =>
+      explainFailure(async () => {
+        const configuration = await configure();
+        // Some providers refuse a scope that they do not know.
+        const hasGroups = configuration.serverMetadata().scopes_supported?.includes('groups');
+        const scopes = options.scopes ?? ['email', 'profile', ...(hasGroups ? ['groups'] : [])];
+        return oidc.buildAuthorizationUrl(configuration, {
+          redirect_uri: redirectUrl,
+          scope: [...new Set(['openid', ...scopes])].join(' '),
+          state,
+          nonce,
+          code_challenge: await oidc.calculatePKCECodeChallenge(codeVerifier),
+          code_challenge_method: 'S256',
+        }).href;
+      }),
+    finish: (answer, { state, nonce, codeVerifier }) =>
+      explainFailure(async () => {
+        const configuration = await configure();
+        const checks = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: codeVerifier };
+        const tokens = await oidc.authorizationCodeGrant(configuration, answer, checks);
+        const claims = tokens.claims();
+        if (!claims) throw new Error('the answer has no ID token');
+        // Some providers keep the ID token small, and give these claims only on request.
+        const isComplete = 'email_verified' in claims && options.groupsClaim in claims;
+        const userInfo =
+          isComplete || !configuration.serverMetadata().userinfo_endpoint
+            ? {}
+            : await oidc.fetchUserInfo(configuration, tokens.access_token, claims.sub);
+        return readPerson(claims.sub, [claims, userInfo], options.groupsClaim);
+      }),
+  };
+}
+
+async function discover(options: IdentityProviderOptions): Promise<oidc.Configuration> {
+  const issuer = new URL(options.issuer);
+  const secret = options.clientSecretFile === undefined ? null : await readClientSecret(options.clientSecretFile);
+  const authenticate: oidc.ClientAuth = (server, ...rest) => {
+    if (secret === null) return oidc.None()(server, ...rest);
+    // Providers disagree on how to encode the ID and the secret in a Basic header, so the body is the safer place.
+    const takesBody = server.token_endpoint_auth_methods_supported?.includes('client_secret_post');
+    const takesHeader = server.token_endpoint_auth_methods_supported?.includes('client_secret_basic');
+    return (takesHeader && !takesBody ? oidc.ClientSecretBasic : oidc.ClientSecretPost)(secret)(server, ...rest);
+  };
+  return oidc.discovery(issuer, options.clientId, undefined, authenticate, {
+    [oidc.customFetch]: createFetch(options.caFile),
+    timeout: TIMEOUT_MS / 1_000,
+    execute: [oidc.enableNonRepudiationChecks, ...(issuer.protocol === 'http:' ? [oidc.allowInsecureRequests] : [])],
+  });
+}
+
+async function readClientSecret(file: string): Promise<string> {
+  const createError = (reason: string): Error => new Error(`api.oidc.clientSecretFile ${file} ${reason}`);
+  const secret = (await readSmallFile(file, MAX_SECRET_BYTES, createError)).trim();
+  if (secret === '') throw createError('is empty');
+  redactor.add(secret);
+  return secret;
+}
+
+/** Unlike the built-in `fetch`, this uses the proxy variables and the system's CAs, and limits the response. */
+function createFetch(caFile: string | undefined): oidc.CustomFetch {
+  const createError = (problem: string): Error => new Error(problem);
+  return async (url, { method, headers, body, signal = AbortSignal.timeout(TIMEOUT_MS) }) => {
+    const response = await openRequest(
+      { method, url: new URL(url), headers, body: body?.toString(), signal },
+      { env: process.env, trust: await loadTrust(caFile, createError), timeoutMs: TIMEOUT_MS, createError },
+    );
+    const bytes = await readAtMost(response, MAX_RESPONSE_BYTES);
+    if (bytes === null) throw new Error(`the answer of ${url} is larger than 1 MiB`);
+    return new Response(bytes.length > 0 ? bytes : null, {
+      status: response.statusCode ?? 502,
+      headers: Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)]),
+    });
+  };
+}
+
+/** The library's own messages are general, and the details are in the fields and causes of its errors. */
+async function explainFailure<Result>(work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (error) {
+    const { cause, error: code, error_description: description } = error as oidc.ResponseBodyError;
+    const issuer = asMap(cause)['attribute'] === 'issuer' && asMap(asMap(cause)['body'])['issuer'];
+    const details = [
+      getErrorMessage(error),
+      code,
+      description,
+      cause instanceof Error && cause.message,
+      cause instanceof Response && `status ${cause.status}`,
+      issuer && `the provider calls itself ${issuer}`,
+    ];
+    // An error of the connection may quote the proxy's URL.
+    throw new Error(
+      details
+        .filter(Boolean)
+        .join(': ')
+        .replace(/\/\/[^\s/]*@/g, '//'),
+    );
+  }
+}

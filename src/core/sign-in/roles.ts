@@ -1,0 +1,54 @@
+// Decides which role a person has, from what the identity provider says about them.
+
+export type Role = 'read-only' | 'operator';
+
+export interface Person {
+  /** The provider's ID of the account. */
+  readonly subject: string;
+  readonly username: string | null;
+  /** Null unless the provider has verified it. */
+  readonly email: string | null;
+  readonly groups: readonly string[];
+}
+
+export interface Members {
+  readonly groups: readonly string[];
+  readonly emails: readonly string[];
+}
+
+export type RoleMembers = Readonly<Record<Role, Members>>;
+
+type Claims = Readonly<Record<string, unknown>>;
+
+const MAX_NAME_LENGTH = 254;
+
+/** Takes each fact from the first of `sources` that has it. An address counts only if the same source has verified it. */
+export function readPerson(subject: string, sources: readonly Claims[], groupsClaim: string): Person {
+  const find = (claim: string): unknown => sources.find((claims) => claims[claim] != null)?.[claim];
+  // Amazon Cognito sends the flag as text.
+  const email = sources.find((claims) => claims['email_verified'] === true || claims['email_verified'] === 'true')?.[
+    'email'
+  ];
+  const username = find('preferred_username');
+  return {
+    subject,
+    username: typeof username === 'string' && username !== '' ? username : null,
+    email: typeof email === 'string' && email.includes('@') ? email : null,
+    groups: [find(groupsClaim)].flat().filter((group) => typeof group === 'string'),
+  };
+}
+
+/** `toLowerCase` would also turn other characters, such as the Kelvin sign, into ASCII letters. */
+const foldCase = (address: string): string => address.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+
+export function findRole({ email, groups }: Pick<Person, 'email' | 'groups'>, members: RoleMembers): Role | null {
+  const isMember = (role: Role): boolean =>
+    members[role].groups.some((group) => groups.includes(group)) ||
+    (email !== null && members[role].emails.map(foldCase).includes(foldCase(email)));
+  return (['operator', 'read-only'] as const).find(isMember) ?? null;
+}
+
+/** People may choose their user name, so its prefix keeps it from passing for a token's name or a verified address. */
+export function formatPerson({ subject, username, email }: Person): string {
+  return (email ?? `user:${username ?? subject}`).slice(0, MAX_NAME_LENGTH).replace(/[\p{C}\p{Z}]/gu, '_');
+}

@@ -1,0 +1,42 @@
+// Finds the address of a request's client, which may be behind reverse proxies.
+import type { IncomingMessage } from 'node:http';
+import { BlockList, isIP } from 'node:net';
+import { UNIX_PEER } from './settings.ts';
+
+const getFamily = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
+
+/** A firewall needs an IPv4 address in its usual form, also if the server listens on IPv6. */
+const unmapIpv4 = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, '');
+
+/** Some proxies append the client's port. */
+const stripPort = (entry: string): string => entry.replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2');
+
+export class ClientAddresses {
+  readonly #proxies = new BlockList();
+  readonly #trustsUnixPeers: boolean;
+
+  /** Takes addresses, networks in CIDR notation, and `unix`. */
+  constructor(trustedProxies: readonly string[]) {
+    this.#trustsUnixPeers = trustedProxies.includes(UNIX_PEER);
+    for (const [address = '', bits] of trustedProxies.map((entry) => entry.split('/')))
+      if (bits !== undefined) this.#proxies.addSubnet(address, Number(bits), getFamily(address));
+      else if (address !== UNIX_PEER) this.#proxies.addAddress(address, getFamily(address));
+  }
+
+  /** Each proxy appends its peer to X-Forwarded-For, so all that precedes the entries of trusted proxies may be forged. */
+  find({ socket, headers }: IncomingMessage): string {
+    // A closed TCP socket has no address either.
+    let address = unmapIpv4(socket.remoteAddress ?? (socket.destroyed ? 'unknown' : UNIX_PEER));
+    const forwarded = String(headers['x-forwarded-for'] ?? '').split(',');
+    while (this.isProxy(address)) {
+      const entry = stripPort(forwarded.pop()?.trim() ?? '');
+      if (isIP(entry) === 0) break;
+      address = unmapIpv4(entry);
+    }
+    return address;
+  }
+
+  isProxy(address: string): boolean {
+    return address === UNIX_PEER ? this.#trustsUnixPeers : this.#proxies.check(address, getFamily(address));
+  }
+}
