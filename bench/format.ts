@@ -1,15 +1,22 @@
 // One line of text for each kind of result.
 import type { MemoryRow } from './memory.ts';
+import type { TransferRow } from './restic-replica.ts';
 import type { Row } from './rig.ts';
 import type { LossRow } from './rollout.ts';
 
-export type AnyRow = Row | MemoryRow | LossRow;
+export type AnyRow = Row | MemoryRow | LossRow | TransferRow;
 
 const formatBudget = (value: number, budget: number | null, unit: string): string =>
   budget === null ? '' : `budget ${budget} ${unit}: ${value <= budget ? 'met' : 'MISSED'}`;
 
 function listResults(row: AnyRow): readonly string[] {
   if ('lost' in row) return [`lost ${row.lost.join(' ')} of ${row.requests}`];
+  if ('oursBytes' in row)
+    return [
+      `${row.oursBytes} bytes`,
+      `${Math.round((100 * row.oursBytes) / row.peerBytes)} % of ${row.peerBytes} bytes (${row.peer})`,
+      formatBudget(row.oursBytes, row.budgetBytes, 'bytes'),
+    ];
   const size = `${row.kind.padEnd(10)} ${String(row.stacks).padStart(6)}`;
   if ('oursMib' in row) return [size, `${row.oursMib} MiB`, formatBudget(row.oursMib, row.budgetMib, 'MiB')];
   const peer =

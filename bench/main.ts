@@ -13,6 +13,7 @@ import { benchHeal } from './heal.ts';
 import { benchMemory } from './memory.ts';
 import { benchNodes } from './nodes.ts';
 import { benchPlanEngine } from './plan-engine.ts';
+import { benchResticReplica } from './restic-replica.ts';
 import { benchRestore } from './restore.ts';
 import { benchRollout } from './rollout.ts';
 import { benchScale } from './scale.ts';
@@ -44,6 +45,7 @@ const BENCHMARKS: Record<string, () => Promise<readonly AnyRow[]>> = {
   dashboard: () => benchDashboard(stacks ?? 1_000),
   flood: () => benchFlood(),
   backup: () => benchBackup(),
+  'restic-replica': () => benchResticReplica(),
   restore: () => benchRestore(),
   'tracked-files': () => benchTrackedFiles(),
   'backup-downtime': () => benchBackupDowntime(),

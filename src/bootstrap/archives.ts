@@ -1,9 +1,8 @@
 // Opens the archive store with its replicas, restic repository and signing key.
 
 import { join } from 'node:path';
-import { DirStore } from '../adapters/archive/directory/dir-store.ts';
 import { exportArchive, importArchive } from '../adapters/archive/export-import.ts';
-import { openRemoteStore, type RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
+import type { RemoteStoreDependencies } from '../adapters/archive/open-remote-store.ts';
 import { openSigningKey, type SigningKey, verifyManifestSignature } from '../adapters/archive/signing.ts';
 import { withMemory } from '../adapters/archive/with-memory.ts';
 import { withReplicas } from '../adapters/archive/with-replicas.ts';
@@ -15,9 +14,9 @@ import { ResticRepository } from '../adapters/restic/repository.ts';
 import type { ResticLocation } from '../core/archive/payload.ts';
 import { formatRemoteLocation, type StoreLocation } from '../core/archive/store-config.ts';
 import type { ArchiveBackend } from '../ports/archive-backend.ts';
-import type { ArchiveStore } from '../ports/archive-store.ts';
 import type { State } from '../state/state.ts';
 import { openStoreMemory } from '../state/store-memory.ts';
+import { type OpenStore, openArchiveStore } from './archive-store.ts';
 import type { ArchiveOptions } from './options.ts';
 
 /** The signing key is read, or created, on first use. */
@@ -46,23 +45,25 @@ export function openArchiveBackend(
   const holdsElsewhere = async (place: ResticLocation): Promise<boolean> =>
     (await repository?.contains(place)) ?? false;
   const recipients = options.recipients ?? [];
-  const main =
-    place === undefined || place.kind === 'dir'
-      ? { store: new DirStore({ directory, holdsElsewhere }) }
-      : openRemoteStore(place, { ...tools, recipients, holdsElsewhere });
-  const remember = (store: ArchiveStore, at: StoreLocation | undefined, replica?: string): ArchiveStore => {
-    const location = at === undefined || at.kind === 'dir' ? (at?.directory ?? directory) : formatRemoteLocation(at);
-    return withMemory(store, openStoreMemory(state, replica, location), { location, replica });
+  const open = (given: StoreLocation | undefined, replica?: string): OpenStore => {
+    const at =
+      given && given.kind !== 'dir' ? given : ({ kind: 'dir', directory: given?.directory ?? directory } as const);
+    const location = at.kind === 'dir' ? at.directory : formatRemoteLocation(at);
+    return openArchiveStore(at, {
+      ...tools,
+      recipients,
+      stateDir,
+      // A replica is self-contained: it has its own copy of the payloads that the main store keeps in restic.
+      ...(replica === undefined ? { holdsElsewhere } : {}),
+      wrap: (store) => withMemory(store, openStoreMemory(state, replica, location), { location, replica }),
+    });
   };
+  const { createCopier: _, ...main } = open(place);
   const replicas = (options.replicas ?? []).map(({ name, place }) => {
-    // A replica is self-contained: it also holds the payloads that the main store keeps in restic.
-    const replica =
-      place.kind === 'dir'
-        ? { store: new DirStore({ directory: place.directory ?? join(directory, 'replica') }) }
-        : openRemoteStore(place, { ...tools, recipients });
-    return { name, ...replica, store: remember(replica.store, place, name) };
+    const { createCopier, ...replica } = open(place, name);
+    return { name, ...replica, ...(repository ? { copySnapshots: createCopier(repository) } : {}) };
   });
-  const own = withRepository(remember(main.store, place), repository);
+  const own = withRepository(main.store, repository);
   const store = withReplicas(own, replicas);
   const check = (bytes: Uint8Array, signature: string, extraKeys: readonly string[] = []): string =>
     verifyManifestSignature(bytes, signature, [

@@ -1,6 +1,6 @@
 // The archive stores of a controller, and the keys that sign and verify their manifests.
 import type { ArchiveStore } from './archive-store.ts';
-import type { BlobRepository } from './blob-repository.ts';
+import type { BlobRepository, SnapshotCopier } from './blob-repository.ts';
 
 /** The keys of an encrypted store. The methods throw ARCHIVE_KEY_WRONG if this controller lacks one. */
 export interface StoreEncryption {
@@ -20,6 +20,8 @@ export interface Replica {
   readonly store: ArchiveStore;
   /** Null for a remote store that is not encrypted. Absent for a folder. */
   readonly encryption?: StoreEncryption | null;
+  /** Absent without a restic repository. */
+  readonly copySnapshots?: SnapshotCopier;
 }
 
 export interface ArchiveBackend {

@@ -46,3 +46,33 @@ export interface BlobRepository {
    */
   collect(listReferenced: () => Promise<ReadonlySet<string>>): Promise<number>;
 }
+
+/** What an archive store needs of a repository that holds some of its payloads. */
+export interface SnapshotReader
+  extends Pick<BlobRepository, 'contains' | 'read' | 'markReferenced' | 'markUnreferenced' | 'collect'> {
+  /** A cheap check for a repository that most stores do not have. */
+  exists?(): Promise<boolean>;
+}
+
+export interface SnapshotBlob {
+  readonly blob: BlobRef;
+  readonly location: ResticLocation;
+}
+
+export interface CopiedSnapshots {
+  /** The blobs that the replica now has as snapshots. The others must be stored whole. */
+  readonly digests: ReadonlySet<string>;
+  /** How much was sent. */
+  readonly sizeBytes: number;
+  /** Ends their protection from garbage collection. Call it once, after the manifest is stored or has failed. */
+  release(): void;
+}
+
+/**
+ * Copies snapshots into a replica's own repository, which gets only the data that it lacks. With `repair`, it reads the
+ * copies back and replaces what is damaged. Returns null if there is nothing to copy from.
+ */
+export type SnapshotCopier = (
+  blobs: readonly SnapshotBlob[],
+  options: { readonly signal: AbortSignal; readonly repair: boolean },
+) => Promise<CopiedSnapshots | null>;

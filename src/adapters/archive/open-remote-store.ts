@@ -8,8 +8,10 @@ import { Fault } from '../../core/fault.ts';
 import type { StoreEncryption } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
 import { getErrnoCode } from '../files/errno.ts';
+import { openRemoteFiles, type RepositoryFiles } from '../restic/repository-files.ts';
 import { EncryptedObjects } from './encryption/encrypted-objects.ts';
 import type { KeyringOptions } from './encryption/keyring.ts';
+import { ENCRYPTED_RESTIC } from './encryption/layout.ts';
 import { refuseEncrypted } from './encryption/refuse-encrypted.ts';
 import { RemoteStore } from './remote/remote-store.ts';
 import type { S3Credentials } from './s3/s3-credentials.ts';
@@ -32,15 +34,22 @@ export interface RemoteStoreDependencies extends KeyringOptions {
 export function openRemoteStore(
   config: S3StoreLocation | SftpStoreLocation,
   deps: RemoteStoreDependencies,
-): { readonly store: ArchiveStore; readonly encryption: StoreEncryption | null } {
+): {
+  readonly store: ArchiveStore;
+  readonly encryption: StoreEncryption | null;
+  /** The first gets new snapshots. An encrypted store may have another from the time before. */
+  readonly repositories: readonly [RepositoryFiles, ...RepositoryFiles[]];
+} {
   const { holdsElsewhere, identity, recipients, redactor } = deps;
   const objects = config.kind === 'sftp' ? openSftpObjects(config, deps) : openS3Objects(config, deps);
   const encryption = config.encrypt ? new EncryptedObjects(objects, { identity, recipients, redactor }) : null;
+  const current = encryption ?? refuseEncrypted(objects);
   const store = new RemoteStore({
     ...(holdsElsewhere ? { holdsElsewhere } : {}),
-    objects: encryption ?? refuseEncrypted(objects),
+    objects: current,
   });
-  return { store, encryption };
+  if (encryption === null) return { store, encryption, repositories: [openRemoteFiles(current)] };
+  return { store, encryption, repositories: [openRemoteFiles(current, ENCRYPTED_RESTIC), openRemoteFiles(objects)] };
 }
 
 function openSftpObjects(config: SftpStoreLocation, deps: RemoteStoreDependencies): SftpObjects {

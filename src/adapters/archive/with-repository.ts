@@ -1,10 +1,13 @@
 // Wraps an archive store so that payloads in a restic repository are read, exported and verified like its own blobs.
 // The store's own copy of a blob takes precedence.
 import { readManifest } from '../../core/archive/manifest.ts';
-import type { ResticLocation } from '../../core/archive/payload.ts';
+import type { PayloadRecord, ResticLocation } from '../../core/archive/payload.ts';
+import { forEachConcurrently } from '../../core/async/concurrency.ts';
 import { Fault, ignoreCodes } from '../../core/fault.ts';
 import type { ArchiveIntegrity, ArchiveStore } from '../../ports/archive-store.ts';
-import type { BlobRepository } from '../../ports/blob-repository.ts';
+import type { SnapshotReader } from '../../ports/blob-repository.ts';
+
+const CONCURRENCY = 8;
 
 interface RepositoryBlob {
   readonly sizeBytes: number;
@@ -12,18 +15,26 @@ interface RepositoryBlob {
 }
 
 /** If `repository` is null, reading a payload that is stored in restic throws REPOSITORY_REFUSED. */
-export function withRepository(store: ArchiveStore, repository: BlobRepository | null): ArchiveStore {
+export function withRepository(store: ArchiveStore, repository: SnapshotReader | null): ArchiveStore {
   const loadManifest = async (id: string) => readManifest((await store.manifest(id)).bytes);
 
-  /**
-   * Maps digests to restic snapshots across all archives. It needs no cache: manifests are small, and only blobs that
-   * the store lacks are looked up.
-   */
+  /** The restic payloads of the archives that were last listed. A manifest never changes, and may be far away. */
+  let knownPayloads = new Map<string, readonly PayloadRecord[]>();
+
+  /** Maps digests to restic snapshots across all archives, newest first. */
   async function indexRepositoryBlobs(): Promise<ReadonlyMap<string, RepositoryBlob>> {
     const index = new Map<string, RepositoryBlob>();
-    // Skip archives that were removed after the listing.
-    for (const { kind, id } of await store.list())
-      if (kind === 'archive') addRepositoryBlobs(index, await loadManifest(id).catch(ignoreCodes('ARCHIVE_MISSING')));
+    if ((await repository?.exists?.()) === false) return index;
+    const ids = (await store.list()).flatMap(({ kind, id }) => (kind === 'archive' ? [id] : []));
+    const payloads = new Map<string, readonly PayloadRecord[]>();
+    await forEachConcurrently(ids, CONCURRENCY, async (id) => {
+      // Skip archives that were removed after the listing.
+      const found =
+        knownPayloads.get(id) ?? (await loadManifest(id).then(listResticPayloads, ignoreCodes('ARCHIVE_MISSING')));
+      if (found !== null) payloads.set(id, found);
+    });
+    knownPayloads = payloads;
+    for (const id of ids) addRepositoryBlobs(index, payloads.get(id) ?? []);
     return index;
   }
 
@@ -90,13 +101,14 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
   /** Verifies in the repository the blobs that the store reports as missing. */
   async function verify(id: string, signal?: AbortSignal): Promise<ArchiveIntegrity> {
     const verification = await store.verify(id, signal);
+    if (verification.wrong.length === 0) return verification;
     const repositoryBlobs = new Map<string, RepositoryBlob>();
     const parsed = await loadManifest(id);
-    if (parsed.kind === 'archive') addRepositoryBlobs(repositoryBlobs, parsed);
+    if (parsed.kind === 'archive') addRepositoryBlobs(repositoryBlobs, listResticPayloads(parsed));
     else
       for (const { archive } of parsed.manifest.members) {
         const member = await loadManifest(archive).catch(() => null);
-        if (member?.kind === 'archive') addRepositoryBlobs(repositoryBlobs, member);
+        addRepositoryBlobs(repositoryBlobs, listResticPayloads(member));
       }
     const problems: ArchiveIntegrity['wrong'][number][] = [];
     let sizeBytes = verification.sizeBytes;
@@ -159,11 +171,14 @@ export function withRepository(store: ArchiveStore, repository: BlobRepository |
 
 type ParsedManifest = ReturnType<typeof readManifest>;
 
-const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
-  parsed?.kind === 'archive' ? parsed.manifest.payloads.flatMap(({ restic }) => restic ?? []) : [];
+const listResticPayloads = (parsed: ParsedManifest | null): readonly PayloadRecord[] =>
+  parsed?.kind === 'archive' ? parsed.manifest.payloads.filter(({ restic }) => restic !== undefined) : [];
 
-function addRepositoryBlobs(index: Map<string, RepositoryBlob>, parsed: ParsedManifest | null): void {
-  for (const { blob, restic } of parsed?.kind === 'archive' ? parsed.manifest.payloads : []) {
+const listSnapshots = (parsed: ParsedManifest | null): readonly ResticLocation[] =>
+  listResticPayloads(parsed).flatMap(({ restic }) => restic ?? []);
+
+function addRepositoryBlobs(index: Map<string, RepositoryBlob>, payloads: readonly PayloadRecord[]): void {
+  for (const { blob, restic } of payloads) {
     if (restic === undefined) continue;
     const { sizeBytes, places } = index.get(blob.digest) ?? { sizeBytes: blob.sizeBytes, places: [] };
     index.set(blob.digest, { sizeBytes, places: [...places, restic] });

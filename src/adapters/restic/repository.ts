@@ -3,19 +3,21 @@
 // a cleanup record are ever removed.
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { BlobRef } from '../../core/archive/manifest.ts';
 import type { ResticLocation } from '../../core/archive/payload.ts';
-import { Fault } from '../../core/fault.ts';
-import type { BlobRepository, BlobWriter, RepositoryPutResult } from '../../ports/blob-repository.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
+import type { BlobRepository, BlobWriter, RepositoryPutResult, SnapshotCopier } from '../../ports/blob-repository.ts';
 import { asArchiveFault } from '../archive/archive-fault.ts';
-import { type HeldLock, tryLock } from '../archive/store-lock.ts';
+import type { HeldLock } from '../archive/store-lock.ts';
 import { CleanupRecords } from './cleanup-records.ts';
 import { checkPrivateFile, readEnvironment } from './credential-files.ts';
-import { resticCancelledFault } from './output.ts';
+import { readSnapshot } from './read-snapshot.ts';
 import { type RepositoryLock, Restic, type ResticOptions } from './restic.ts';
+import type { StoreRepository } from './store-repository.ts';
+import { acquireWriterLock, COLLECT_LOCK_TIMEOUT_MS, WRITE_LOCK_TIMEOUT_MS } from './writer-lock.ts';
 
 export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environment'> {
+  readonly passwordFile: string;
   /** A file of NAME=value lines for restic's storage backend. */
   readonly environmentFile?: string;
   readonly redactor: { add(value: string): void };
@@ -30,10 +32,6 @@ export interface ResticRepositoryOptions extends Omit<ResticOptions, 'environmen
   readonly lockTimeoutMs?: number;
 }
 
-const WRITE_LOCK_TIMEOUT_MS = 6 * 3600_000;
-/** Garbage collection gives up sooner, because it runs again later. */
-const COLLECT_LOCK_TIMEOUT_MS = 60_000;
-const POLL_MS = 200;
 /** restic renews its locks every 5 minutes and treats them as stale after 30. */
 const STALE_LOCK_MS = 30 * 60_000;
 const MAX_PASSWORD_BYTES = 4 * 1024;
@@ -74,6 +72,21 @@ export class ResticRepository implements BlobRepository {
     return id;
   }
 
+  /** Copies those of the snapshots that this repository has. Returns null if it has none of them. */
+  async copyTo(
+    destination: StoreRepository,
+    ...[wanted, options]: Parameters<SnapshotCopier>
+  ): ReturnType<SnapshotCopier> {
+    const { repository, passwordFile, environmentFile, redactor } = this.#options;
+    await this.#checkPrerequisites(options.signal);
+    // On a new host the repository may not exist yet, while the store holds fetched payloads itself.
+    const snapshots = await this.#restic.listSnapshots(options.signal).catch(ignoreCodes('REPOSITORY_REFUSED'));
+    const available = wanted.filter(({ location }) => snapshots?.some(({ id }) => id === location.snapshot));
+    if (available.length === 0) return null;
+    const source = { repository, passwordFile, environment: readEnvironment(environmentFile, redactor) };
+    return await destination.copyFrom(source, available, options);
+  }
+
   async contains(location: ResticLocation, signal?: AbortSignal): Promise<boolean> {
     if (this.#pendingSnapshots.has(location.snapshot)) return true;
     await this.#checkPrerequisites(signal);
@@ -92,20 +105,7 @@ export class ResticRepository implements BlobRepository {
           : `snapshot ${location.snapshot} is in restic repository ${location.repository}, but the configured repository is ${currentId ?? 'missing'}`;
       throw new Fault('ARCHIVE_MISSING', message, { data });
     }
-    const damagedFault = (problem: string) =>
-      new Fault('ARCHIVE_DAMAGED', `restic snapshot ${location.snapshot} ${problem}`, { data });
-    if (snapshot.tree !== location.tree) throw damagedFault('does not have the tree ID that the manifest records');
-    const hash = createHash('sha256');
-    let sizeBytes = 0;
-    for await (const chunk of this.#restic.dump(location.snapshot, signal)) {
-      sizeBytes += chunk.length;
-      if (sizeBytes > blob.sizeBytes)
-        throw damagedFault(`is larger than the ${blob.sizeBytes} bytes that the manifest records`);
-      hash.update(chunk);
-      yield chunk;
-    }
-    if (sizeBytes !== blob.sizeBytes || hash.digest('hex') !== blob.digest)
-      throw damagedFault('does not match the digest that the manifest records');
+    yield* readSnapshot(this.#restic, snapshot, { location, blob }, signal);
   }
 
   async markReferenced(locations: readonly ResticLocation[]): Promise<void> {
@@ -135,8 +135,8 @@ export class ResticRepository implements BlobRepository {
       const obsolete = (await this.#restic.listSnapshots(undefined)).filter(isObsolete).map(({ id }) => id);
       const runId = await this.#records.startRun();
       const onStart = (host: string, pid: number): void => this.#records.recordProcess(runId, host, pid);
-      await this.#restic.forget(obsolete, onStart);
-      await this.#restic.prune(onStart);
+      await this.#restic.forget(obsolete, { onStart });
+      await this.#restic.prune({ onStart });
       const remaining = new Set((await this.#restic.listSnapshots(undefined)).map(({ id }) => id));
       const notRemoved = obsolete.filter((id) => remaining.has(id));
       if (notRemoved.length > 0)
@@ -199,7 +199,8 @@ export class ResticRepository implements BlobRepository {
   ): Promise<{ lock: HeldLock; repository: string }> {
     await this.#checkPrerequisites(signal);
     const { lockTimeoutMs = WRITE_LOCK_TIMEOUT_MS } = this.#options;
-    const lock = await this.#acquireWriterLock(
+    const lock = await acquireWriterLock(
+      this.#records,
       signal,
       access === 'exclusive' ? Math.min(lockTimeoutMs, COLLECT_LOCK_TIMEOUT_MS) : lockTimeoutMs,
     );
@@ -216,25 +217,6 @@ export class ResticRepository implements BlobRepository {
   async #checkPrerequisites(signal: AbortSignal | undefined): Promise<void> {
     checkPrivateFile(this.#options.passwordFile, 'the restic password file', MAX_PASSWORD_BYTES);
     await this.#restic.checkVersion(signal);
-  }
-
-  async #acquireWriterLock(signal: AbortSignal, timeoutMs: number): Promise<HeldLock> {
-    const endMs = performance.now() + timeoutMs;
-    try {
-      for (;;) {
-        if (signal.aborted) throw resticCancelledFault(signal);
-        const lock = tryLock(this.#records.lockPath());
-        if (lock !== null) return lock;
-        if (performance.now() > endMs)
-          throw new Fault(
-            'LOCK_HELD',
-            `timed out after ${timeoutMs / 1000} s waiting for another writer to unlock the restic repository`,
-          );
-        await sleep(POLL_MS * (0.5 + Math.random()));
-      }
-    } catch (error) {
-      throw asArchiveFault(error, 'cannot lock the restic repository');
-    }
   }
 
   /**

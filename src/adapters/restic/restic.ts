@@ -27,6 +27,8 @@ const STALL_TIMEOUT_MS = 300_000;
 const STDERR_POLL_MS = 500;
 /** Pruning can take hours, because it reads and rewrites stored data. */
 const PRUNE_TIMEOUT_MS = 6 * 3600_000;
+/** A first copy sends the whole payload, perhaps over a slow uplink. restic itself gives up on a stuck request. */
+const COPY_TIMEOUT_MS = 7 * 86_400_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 const MAX_SMALL_OUTPUT_BYTES = 1024 * 1024;
 const MAX_LOCKS = 50;
@@ -39,8 +41,10 @@ export interface ResticOptions {
   readonly program?: string;
   /** The value for RESTIC_REPOSITORY. */
   readonly repository: string;
-  readonly passwordFile: string;
-  readonly cacheDirectory: string;
+  /** Null for a repository without a password. */
+  readonly passwordFile: string | null;
+  /** With null, restic reads every file from the repository. */
+  readonly cacheDirectory: string | null;
   /**
    * Returns the storage backend's variables. It is called for each command, so that rotated credentials take effect.
    */
@@ -51,8 +55,17 @@ export interface ResticOptions {
   readonly stallMs?: number;
 }
 
+/** A repository to copy from. */
+export interface ResticSource {
+  readonly repository: string;
+  readonly passwordFile: string;
+  readonly environment: Readonly<Record<string, string>>;
+}
+
 export interface ResticSnapshot {
   readonly id: string;
+  /** The ID of the snapshot that this one is a copy of, or else its own. */
+  readonly original: string;
   readonly tree: string;
   readonly tags: readonly string[];
 }
@@ -63,6 +76,11 @@ export interface RepositoryLock {
   readonly isExclusive: boolean;
   /** When the lock was last renewed, which a running restic does every few minutes. */
   readonly atMs: number;
+}
+
+interface RemovalOptions {
+  readonly onStart?: (hostname: string, pid: number) => void;
+  readonly signal?: AbortSignal;
 }
 
 interface CommandResult {
@@ -246,18 +264,47 @@ export class Restic {
     }
   }
 
-  async forget(snapshots: readonly string[], onStart: (hostname: string, pid: number) => void): Promise<void> {
+  /** Copies the snapshots that this repository lacks. restic skips one that the source lacks, and still succeeds. */
+  async copyFrom(source: ResticSource, snapshots: readonly string[], signal: AbortSignal): Promise<void> {
+    // Without IDs, restic would copy every snapshot.
+    if (snapshots.length === 0) return;
+    const environment = {
+      ...source.environment,
+      RESTIC_FROM_REPOSITORY: source.repository,
+      RESTIC_FROM_PASSWORD_FILE: source.passwordFile,
+    };
+    // `--no-lock` applies to the source only, so that a long copy does not block its prune. Each connection to the
+    // destination holds a pack in memory.
+    const args = ['copy', '--quiet', '--no-lock', '-o', 'rest.connections=2', ...snapshots.map(requireSnapshotId)];
+    const result = await this.#run(args, signal, { deadlineMs: COPY_TIMEOUT_MS, environment });
+    this.#assertSuccess(result, 'cannot copy restic snapshots');
+  }
+
+  /** Makes the index match the packs that exist. */
+  async repairIndex(signal: AbortSignal): Promise<void> {
+    const result = await this.#run(['repair', 'index', '--quiet'], signal, { deadlineMs: PRUNE_TIMEOUT_MS });
+    this.#assertSuccess(result, 'cannot repair the restic index');
+  }
+
+  /** Saves the intact parts of the packs and removes them. restic leaves a copy of each in `scratchFolder`. */
+  async repairPacks(packs: readonly string[], scratchFolder: string, signal: AbortSignal): Promise<void> {
+    const options = { deadlineMs: PRUNE_TIMEOUT_MS, cwd: scratchFolder };
+    const result = await this.#run(['repair', 'packs', '--quiet', ...packs], signal, options);
+    this.#assertSuccess(result, 'cannot repair restic packs');
+  }
+
+  async forget(snapshots: readonly string[], { onStart, signal }: RemovalOptions): Promise<void> {
     for (let offset = 0; offset < snapshots.length; offset += FORGET_BATCH_SIZE) {
       const ids = snapshots.slice(offset, offset + FORGET_BATCH_SIZE).map(requireSnapshotId);
-      const result = await this.#run(['forget', ...ids], undefined, { onStart });
+      const result = await this.#run(['forget', ...ids], signal, { onStart });
       this.#assertSuccess(result, 'cannot remove restic snapshots');
     }
   }
 
   /** Removes unreferenced data. Repacking is limited per call, so some space is freed only by a later prune. */
-  async prune(onStart: (hostname: string, pid: number) => void): Promise<void> {
+  async prune({ onStart, signal }: RemovalOptions): Promise<void> {
     const args = ['prune', '--quiet', '--max-repack-size', '2G'];
-    const result = await this.#run(args, undefined, { deadlineMs: PRUNE_TIMEOUT_MS, onStart });
+    const result = await this.#run(args, signal, { deadlineMs: PRUNE_TIMEOUT_MS, onStart });
     this.#assertSuccess(result, 'cannot prune the restic repository');
   }
 
@@ -269,13 +316,15 @@ export class Restic {
     options: {
       readonly deadlineMs?: number;
       readonly maxBytes?: number;
-      readonly onStart?: (hostname: string, pid: number) => void;
+      readonly onStart?: ((hostname: string, pid: number) => void) | undefined;
+      readonly environment?: Readonly<Record<string, string>>;
+      readonly cwd?: string;
     } = {},
   ): Promise<CommandResult> {
     const { onStart } = options;
     try {
       return await this.#options.programs.run({
-        ...this.#buildCommand(args),
+        ...this.#buildCommand(args, options.environment, options.cwd),
         signal,
         deadlineMs: options.deadlineMs ?? this.#options.callMs ?? CALL_TIMEOUT_MS,
         maxOutputBytes: options.maxBytes ?? MAX_OUTPUT_BYTES,
@@ -302,16 +351,21 @@ export class Restic {
     }
   }
 
-  #buildCommand(args: readonly string[]) {
+  #buildCommand(args: readonly string[], variables: Readonly<Record<string, string>> = {}, cwd = '/') {
     const { program = 'restic', repository, passwordFile, cacheDirectory, environment } = this.#options;
     const env = cleanEnvironment({
       ...environment?.(),
+      ...variables,
       LANG: 'C.UTF-8',
       RESTIC_REPOSITORY: repository,
-      RESTIC_PASSWORD_FILE: passwordFile,
-      RESTIC_CACHE_DIR: cacheDirectory,
+      ...(passwordFile === null ? {} : { RESTIC_PASSWORD_FILE: passwordFile }),
+      ...(cacheDirectory === null ? {} : { RESTIC_CACHE_DIR: cacheDirectory }),
     });
-    return { program, args, cwd: '/', env };
+    const flags = [
+      ...(passwordFile === null ? ['--insecure-no-password'] : []),
+      ...(cacheDirectory === null ? ['--no-cache'] : []),
+    ];
+    return { program, args: [...args, ...flags], cwd, env };
   }
 
   /**
@@ -340,10 +394,15 @@ export class Restic {
   }
 
   #parseSnapshot(id: unknown, value: unknown): ResticSnapshot {
-    const [tree, tags] = [getField(value, 'tree'), getField(value, 'tags')];
+    const [tree, tags, original] = ['tree', 'tags', 'original'].map((name) => getField(value, name));
     if (typeof id !== 'string' || !ID.test(id) || typeof tree !== 'string' || !ID.test(tree))
       throw this.#unexpectedOutputFault('a snapshot has no ID or tree');
-    return { id, tree, tags: Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [] };
+    return {
+      id,
+      original: typeof original === 'string' ? original : id,
+      tree,
+      tags: Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [],
+    };
   }
 
   #parseResult(result: CommandResult, summary: string): unknown {

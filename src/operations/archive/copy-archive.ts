@@ -1,8 +1,9 @@
 // Copies a trusted archive between stores. An interrupted copy resumes with the missing blobs.
-import { type BlobRef, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
+import { type BlobRef, findResticLocation, listManifestBlobs, readManifest } from '../../core/archive/manifest.ts';
 import { asFault } from '../../core/fault.ts';
 import type { ArchiveBackend } from '../../ports/archive-backend.ts';
 import type { ArchiveStore } from '../../ports/archive-store.ts';
+import type { CopiedSnapshots, SnapshotCopier } from '../../ports/blob-repository.ts';
 
 /** Small blobs are limited by latency and large ones by memory, so only a few are copied in parallel. */
 const COPY_CONCURRENCY = 3;
@@ -12,6 +13,8 @@ const RETRY_DELAY_MS = 2_000;
 export interface CopyOptions {
   readonly from: ArchiveStore;
   readonly to: ArchiveStore;
+  /** Copies the payloads that are in restic to `to`. Without it, they are stored whole. */
+  readonly copySnapshots?: SnapshotCopier | undefined;
   readonly check: ArchiveBackend['check'];
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
   readonly signal: AbortSignal;
@@ -51,8 +54,17 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
   if (isListed && parsed.kind === 'group') return { blobs, sizeBytes, manifests };
   const damaged = isListed ? new Set((await to.verify(id, options.signal)).wrong.map((blob) => blob.digest)) : null;
   const toCopy = listManifestBlobs(parsed).filter((blob) => damaged === null || damaged.has(blob.digest));
+  const inRestic = toCopy.flatMap((blob) => {
+    const location = findResticLocation(parsed, blob.digest);
+    return location === null ? [] : [{ blob, location }];
+  });
+  let copied: CopiedSnapshots | null = null;
   try {
-    const queue = [...toCopy];
+    copied =
+      (await options.copySnapshots?.(inRestic, { signal: options.signal, repair: options.repair === true })) ?? null;
+    blobs += copied?.digests.size ?? 0;
+    sizeBytes += copied?.sizeBytes ?? 0;
+    const queue = toCopy.filter(({ digest }) => !copied?.digests.has(digest));
     const work = async (): Promise<void> => {
       for (let blob = queue.shift(); blob !== undefined; blob = queue.shift())
         try {
@@ -68,6 +80,7 @@ export async function copyArchive(id: string, options: CopyOptions): Promise<Arc
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     if (!isListed) await to.putManifest(bytes, signature);
   } finally {
+    copied?.release();
     // After a failure, the next run reuses the released blobs unless they are garbage-collected first.
     await to.release(toCopy.map((blob) => blob.digest)).catch(() => {});
   }

@@ -6,6 +6,7 @@ import { asFault, Fault, ignoreFault } from '../../core/fault.ts';
 import { backoffMs } from '../../core/status/backoff.ts';
 import type { Replica } from '../../ports/archive-backend.ts';
 import type { ArchiveStore, ArchiveStoreEntry } from '../../ports/archive-store.ts';
+import type { SnapshotCopier } from '../../ports/blob-repository.ts';
 import type { FailingReplica } from '../../state/records/backup.ts';
 import type { State } from '../../state/state.ts';
 import { listKnownCopies, toCopyId } from '../../state/store-memory.ts';
@@ -103,6 +104,9 @@ export async function replicate(
   for (const id of listKnownCopies(state, replica.name))
     if (!replicaIds.has(id) || !primaryIds.has(id)) state.archive.replicaCopies.delete(toCopyId(replica.name, id));
   const isCopyDamaged = (id: string): boolean => findDamage(state, id, replica.name) !== null;
+  // Snapshots share data without sharing a digest, so after damage in any archive a new copy is read back.
+  const copySnapshots: SnapshotCopier = async (blobs, { repair }) =>
+    (await replica.copySnapshots?.(blobs, { signal, repair: repair || [...replicaIds].some(isCopyDamaged) })) ?? null;
   const wanted =
     options.ids ?? listed.filter((entry) => shouldReplicate(entry) || isCopyDamaged(entry.id)).map(({ id }) => id);
   const sum = { blobs: 0, sizeBytes: 0, manifests: 0 };
@@ -127,7 +131,7 @@ export async function replicate(
     const repair = options.ids !== undefined || isCopyDamaged(id);
     if (!replicaIds.has(id) || repair)
       try {
-        const result = await copyArchive(id, { from, to: replica.store, check, sleep, signal, repair });
+        const result = await copyArchive(id, { from, to: replica.store, copySnapshots, check, sleep, signal, repair });
         if (isCopyDamaged(id) && result.blobs > 0) await confirmRepair(deps, replica, id, signal);
         sum.blobs += result.blobs;
         sum.sizeBytes += result.sizeBytes;

@@ -19,20 +19,22 @@ import { requireProgress } from '../remote/require-progress.ts';
 import { DEFAULT_REMOTE_RETRY } from '../remote/retry.ts';
 import { Keyring, type KeyringOptions, type WriteKeys } from './keyring.ts';
 import {
-  ENCRYPTED_BLOBS,
-  ENCRYPTED_MANIFESTS,
   isArchiveKey,
+  isResticKey,
   NOTICE,
   NOTICE_KEY,
   NOTICE_SIGNATURE_KEY,
   PLAIN_BLOBS,
   PLAIN_MANIFESTS,
+  toEncryptedFolder,
   toEncryptedKey,
   toPlainKey,
 } from './layout.ts';
 
 /** The size of a truncated object. It matches no blob, so the blob is uploaded again. */
 const INVALID_SIZE = -1;
+/** A chunk of 64 KiB can be decrypted only when it is whole and the next one has begun. */
+const READ_AHEAD_BYTES = 128 * 1024;
 
 export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   readonly url: string;
@@ -62,12 +64,15 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
     key: string,
     fromByte: number,
     signal: AbortSignal | undefined,
+    maxBytes?: number,
   ): Promise<AsyncIterable<Uint8Array> | null> {
     const encryptedKey = await this.#locate(key);
-    const stream = encryptedKey === null ? null : await this.#objects.stream(encryptedKey, 0, signal);
+    const endByte = maxBytes === undefined ? undefined : toEncryptedSize(fromByte + maxBytes + READ_AHEAD_BYTES);
+    const firstBytes = locateChunk(fromByte) === AGE_PREFIX_BYTES ? endByte : AGE_PREFIX_BYTES;
+    const stream = encryptedKey === null ? null : await this.#objects.stream(encryptedKey, 0, signal, firstBytes);
     if (encryptedKey === null || stream === null)
-      return (await this.#mayExistInPlain(key)) ? await this.#objects.stream(key, fromByte, signal) : null;
-    return this.#decryptStream(encryptedKey, stream, fromByte, signal);
+      return (await this.#mayExistInPlain(key)) ? await this.#objects.stream(key, fromByte, signal, maxBytes) : null;
+    return this.#decryptStream(encryptedKey, stream, { fromByte, endByte }, signal);
   }
 
   /** A plaintext blob counts as missing, so that no encrypted archive depends on it. */
@@ -79,7 +84,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   }
 
   async write(key: string, bytes: Uint8Array): Promise<number> {
-    if (isArchiveKey(key)) return await this.#objects.write(...(await this.#encrypt(key, bytes)));
+    if (isArchiveKey(key) || isResticKey(key)) return await this.#objects.write(...(await this.#encrypt(key, bytes)));
     // Every change to the store starts with a marker, so this stops a client that lacks a key from changing anything.
     await this.#keyring.requireAll();
     return await this.#objects.write(key, bytes);
@@ -127,6 +132,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   }
 
   async list(folder: string): Promise<readonly RemoteObjectInfo[]> {
+    if (isResticKey(folder)) return await this.#listEncrypted(folder);
     if (!isArchiveKey(folder)) return await this.#objects.list(folder);
     const encrypted = await this.#listEncrypted(folder);
     // The encrypted object comes last, so that it replaces a plaintext one with the same key.
@@ -169,13 +175,14 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
 
   /** Returns null if the object cannot exist in encrypted form. */
   async #locate(key: string): Promise<string | null> {
-    const keys = isArchiveKey(key) ? await this.#keyring.load() : null;
+    const keys = isArchiveKey(key) || isResticKey(key) ? await this.#keyring.load() : null;
     return keys === null ? null : toEncryptedKey(keys.nameKey, key);
   }
 
   /** Consults the listing, because a request for the plaintext key would reveal the digest to the server. */
   async #mayExistInPlain(key: string, isListingCurrent = false): Promise<boolean> {
-    if (!isArchiveKey(key)) return true;
+    // A plaintext restic repository is a separate one, whose files must not mix with these.
+    if (!isArchiveKey(key)) return !isResticKey(key);
     const folder = key.startsWith(PLAIN_BLOBS) ? PLAIN_BLOBS : PLAIN_MANIFESTS;
     const wasListed = this.#plainKeys.get(folder)?.has(key);
     if (wasListed === true || (wasListed === false && isListingCurrent)) return wasListed;
@@ -198,7 +205,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   async *#decryptStream(
     encryptedKey: string,
     stream: AsyncIterable<Uint8Array>,
-    fromByte: number,
+    { fromByte, endByte }: { readonly fromByte: number; readonly endByte: number | undefined },
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array> {
     // The caller's own check sees only whole chunks, which a very slow server would take hours to complete.
@@ -218,7 +225,8 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
           return yield* source;
         }
         await source.return(undefined);
-        const resumed = await objects.stream(encryptedKey, locateChunk(fromByte), signal);
+        const startByte = locateChunk(fromByte);
+        const resumed = await objects.stream(encryptedKey, startByte, signal, endByte && endByte - startByte);
         if (resumed === null) throw new Fault('ARCHIVE_MISSING', `${objects.url}: ${encryptedKey} was removed`);
         yield* watch(resumed);
       };
@@ -254,7 +262,7 @@ export class EncryptedObjects implements RemoteObjects, StoreEncryption {
   async #listEncrypted(plainFolder: string): Promise<readonly RemoteObjectInfo[]> {
     const keys = await this.#keyring.refresh();
     if (keys === null) return [];
-    const listed = await this.#objects.list(plainFolder === PLAIN_BLOBS ? ENCRYPTED_BLOBS : ENCRYPTED_MANIFESTS);
+    const listed = await this.#objects.list(toEncryptedFolder(plainFolder));
     return listed.flatMap((info) => {
       const key = toPlainKey(keys.nameKey, info.key);
       return key === null ? [] : [{ ...info, key, sizeBytes: toPlainSize(info.sizeBytes) ?? 0 }];

@@ -17,7 +17,7 @@ export function refuseEncrypted(objects: RemoteObjects): RemoteObjects {
   return {
     url: objects.url,
     read: async (key, maxBytes) => await checkMissing(await objects.read(key, maxBytes)),
-    stream: async (key, fromByte, signal) => await checkMissing(await objects.stream(key, fromByte, signal)),
+    stream: async (...request) => await checkMissing(await objects.stream(...request)),
     getSize: (key) => objects.getSize(key),
     async write(key, bytes) {
       // Every change to the store starts with a marker.

@@ -11,6 +11,9 @@ export const MAX_LISTED_KEYS = 5_000_000;
  */
 export const SMALL_TEMP_FOLDER = 'notes/parts/';
 
+/** The folder of a replica's restic repository. */
+export const RESTIC_FOLDER = 'restic-copy/';
+
 export interface RemoteObjectInfo {
   readonly key: string;
   readonly sizeBytes: number;
@@ -37,8 +40,16 @@ export interface RemoteObjects {
   readonly url: string;
   /** Returns null if the object does not exist. Throws ARCHIVE_DAMAGED if it exceeds `maxBytes`. */
   read(key: string, maxBytes: number): Promise<Uint8Array | null>;
-  /** Returns null if the object does not exist. It does not retry: an interrupted transfer throws TransientError. */
-  stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null>;
+  /**
+   * Returns null if the object does not exist. It does not retry: an interrupted transfer throws TransientError. With
+   * `maxBytes`, the caller promises to stop once it has that many, so that no more need to be requested.
+   */
+  stream(
+    key: string,
+    fromByte: number,
+    signal: AbortSignal | undefined,
+    maxBytes?: number,
+  ): Promise<AsyncIterable<Uint8Array> | null>;
   /** Returns null if the object does not exist. */
   getSize(key: string): Promise<number | null>;
   /** Creates or replaces the object atomically. Returns the time of the write according to the server's clock. */

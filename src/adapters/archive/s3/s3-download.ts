@@ -54,9 +54,16 @@ async function readColdObjectSize(s3: S3Connection, key: string, signal: AbortSi
 export async function streamS3Object(
   s3: S3Connection,
   key: string,
-  options: { readonly fromByte: number; readonly idleMs: number; readonly signal: AbortSignal | undefined },
+  options: {
+    readonly fromByte: number;
+    readonly maxBytes: number | undefined;
+    readonly idleMs: number;
+    readonly signal: AbortSignal | undefined;
+  },
 ): Promise<AsyncIterable<Uint8Array> | null> {
-  const { fromByte, idleMs } = options;
+  const { fromByte, maxBytes, idleMs } = options;
+  const lastByte = maxBytes === undefined ? '' : fromByte + maxBytes - 1;
+  const range = fromByte === 0 && maxBytes === undefined ? undefined : `bytes=${fromByte}-${lastByte}`;
   await s3.load();
   const idle = new AbortController();
   const signal = options.signal ? AbortSignal.any([options.signal, idle.signal]) : idle.signal;
@@ -78,14 +85,14 @@ export async function streamS3Object(
 
   const responseTimer = startIdleTimer();
   try {
-    const object = await getObject(s3, key, fromByte === 0 ? undefined : `bytes=${fromByte}-`, signal);
+    const object = await getObject(s3, key, range, signal);
     if (object === null) return null;
     if (fromByte === 0 || object.$metadata.httpStatusCode === 206) return readChunks(object.body);
     object.body.destroy();
     throw s3.createFault(`cannot resume reading ${key}: the server does not support range requests`);
   } catch (error) {
-    // The previous attempt was interrupted just after the last byte.
-    if (fromByte > 0 && hasS3Status(error, RANGE_NOT_SATISFIABLE)) return emptyStream();
+    // The previous attempt was interrupted just after the last byte, or the object is empty.
+    if (range !== undefined && hasS3Status(error, RANGE_NOT_SATISFIABLE)) return emptyStream();
     throw error;
   } finally {
     clearTimeout(responseTimer);

@@ -53,8 +53,13 @@ export class S3Objects implements RemoteObjects {
     return readS3Object(this.#s3, key, maxBytes);
   }
 
-  stream(key: string, fromByte: number, signal: AbortSignal | undefined): Promise<AsyncIterable<Uint8Array> | null> {
-    return streamS3Object(this.#s3, key, { fromByte, idleMs: this.#options.idleMs ?? IDLE_MS, signal });
+  stream(
+    key: string,
+    fromByte: number,
+    signal: AbortSignal | undefined,
+    maxBytes?: number,
+  ): Promise<AsyncIterable<Uint8Array> | null> {
+    return streamS3Object(this.#s3, key, { fromByte, maxBytes, idleMs: this.#options.idleMs ?? IDLE_MS, signal });
   }
 
   getSize(key: string): Promise<number | null> {

@@ -1,0 +1,114 @@
+// The files of the restic repository inside an archive store, in a folder or on an S3 or SFTP server.
+import { createHash, randomBytes } from 'node:crypto';
+import { open, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { asArchiveFault } from '../archive/archive-fault.ts';
+import { createFolderDurably, FILE_MODE, renameDurably } from '../archive/directory/dir-files.ts';
+import { RESTIC_FOLDER, type RemoteObjects } from '../archive/remote/remote-objects.ts';
+import { DEFAULT_REMOTE_RETRY, retryTransient } from '../archive/remote/retry.ts';
+import { nullIfMissing } from '../files/errno.ts';
+
+/** restic writes packs of about 16 MiB. Files are held in memory, so this limits what a server can make us hold. */
+export const MAX_FILE_BYTES = 256 * 1024 * 1024;
+/** Holds a folder store's files until they are complete. */
+export const TEMP_FOLDER = 'tmp/';
+/** Allows for a whole pack on a slow link. */
+const READ_RETRY = { ...DEFAULT_REMOTE_RETRY, deadlineMs: 10 * 60_000 };
+
+/** Paths are those of restic's own layout. The methods return null only for a file that does not exist. */
+export interface RepositoryFiles {
+  /** For messages. */
+  readonly url: string;
+  getSize(path: string): Promise<number | null>;
+  /** Returns fewer bytes at the end of the file. */
+  read(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null>;
+  /** Atomic and durable. */
+  write(path: string, bytes: Uint8Array): Promise<void>;
+  remove(path: string): Promise<void>;
+  /** Includes subfolders. `folder` ends in a slash. */
+  list(folder: string): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
+}
+
+export const ID = /^[0-9a-f]{64}$/;
+
+/** Returns the ID under which restic stores these bytes. */
+export const hashFile = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+
+export const toFilePath = (folder: string, id: string): string =>
+  folder === 'data/' ? `${folder}${id.slice(0, 2)}/${id}` : `${folder}${id}`;
+
+/** `storedFolder` is where the server really has the files, which differs in an encrypted store. */
+export function openRemoteFiles(objects: RemoteObjects, storedFolder = RESTIC_FOLDER): RepositoryFiles {
+  const url = `${objects.url.replace(/\/$/, '')}/${storedFolder}`;
+  return {
+    url,
+    getSize: (path) => objects.getSize(RESTIC_FOLDER + path),
+    read: (path, fromByte, maxBytes) =>
+      retryTransient(`cannot read ${url}${path}`, READ_RETRY, undefined, async (signal) => {
+        const stream = await objects.stream(RESTIC_FOLDER + path, fromByte, signal, maxBytes);
+        if (stream === null) return null;
+        const chunks: Uint8Array[] = [];
+        let sizeBytes = 0;
+        for await (const chunk of stream) {
+          chunks.push(chunk);
+          sizeBytes += chunk.length;
+          if (sizeBytes >= maxBytes) break;
+        }
+        return Buffer.concat(chunks, Math.min(sizeBytes, maxBytes));
+      }),
+    write: async (path, bytes) => void (await objects.write(RESTIC_FOLDER + path, bytes)),
+    remove: async (path) => void (await objects.remove(RESTIC_FOLDER + path)),
+    list: async (folder) =>
+      (await objects.list(RESTIC_FOLDER + folder)).map(({ key, sizeBytes }) => ({
+        name: key.slice(key.lastIndexOf('/') + 1),
+        sizeBytes,
+      })),
+  };
+}
+
+export function openFolderFiles(storeDirectory: string): RepositoryFiles {
+  const root = join(storeDirectory, RESTIC_FOLDER);
+  const access = <T>(verb: string, path: string, work: (fullPath: string) => Promise<T>): Promise<T> =>
+    work(join(root, path)).catch((error: unknown) => {
+      throw asArchiveFault(error, `cannot ${verb} ${root}${path}`);
+    });
+  return {
+    url: root,
+    getSize: (path) => access('look up', path, readSize),
+    read: (path, fromByte, maxBytes) => access('read', path, (fullPath) => readRange(fullPath, fromByte, maxBytes)),
+    write: (path, bytes) => access('write', path, (fullPath) => writeDurably(join(root, TEMP_FOLDER), fullPath, bytes)),
+    remove: (path) => access('remove', path, (fullPath) => rm(fullPath, { force: true })),
+    list: (folder) => access('list', folder, listFiles),
+  };
+}
+
+const readSize = async (path: string): Promise<number | null> => (await stat(path).catch(nullIfMissing))?.size ?? null;
+
+async function readRange(path: string, fromByte: number, maxBytes: number): Promise<Uint8Array | null> {
+  const file = await open(path).catch(nullIfMissing);
+  if (file === null) return null;
+  const stream = file.createReadStream({ start: fromByte, end: fromByte + maxBytes - 1, highWaterMark: 1024 * 1024 });
+  return Buffer.concat(await stream.toArray());
+}
+
+async function writeDurably(tempFolder: string, path: string, bytes: Uint8Array): Promise<void> {
+  await createFolderDurably(tempFolder);
+  const tempPath = join(tempFolder, randomBytes(12).toString('hex'));
+  try {
+    await writeFile(tempPath, bytes, { flag: 'wx', mode: FILE_MODE, flush: true });
+    await renameDurably(tempPath, path);
+  } finally {
+    await rm(tempPath, { force: true });
+  }
+}
+
+async function listFiles(folder: string): ReturnType<RepositoryFiles['list']> {
+  const files: { name: string; sizeBytes: number }[] = [];
+  for (const entry of (await readdir(folder, { withFileTypes: true }).catch(nullIfMissing)) ?? []) {
+    const path = join(folder, entry.name);
+    const sizeBytes = entry.isFile() ? await readSize(path) : null;
+    if (sizeBytes !== null) files.push({ name: entry.name, sizeBytes });
+    else if (entry.isDirectory()) files.push(...(await listFiles(path)));
+  }
+  return files;
+}

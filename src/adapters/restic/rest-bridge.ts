@@ -1,0 +1,129 @@
+// Serves a store's restic repository to restic, as its REST backend on loopback, for the length of one operation.
+// restic thereby uses the store's own credentials, host keys, proxy, retries and encryption, and never sees them.
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { readAtMost } from '../../core/async/read-at-most.ts';
+import { Fault, ignoreCodes } from '../../core/fault.ts';
+import { asArchiveFault } from '../archive/archive-fault.ts';
+import { hashFile, ID, MAX_FILE_BYTES, type RepositoryFiles, toFilePath } from './repository-files.ts';
+
+const FOLDER_AND_ID = /^\/((?:data|index|keys|locks|snapshots)\/)([0-9a-f]{64})?$/;
+const LISTING_TYPE = 'application/vnd.x.restic.rest.v2';
+
+interface Reply {
+  readonly status: number;
+  readonly headers?: OutgoingHttpHeaders;
+  readonly body?: Uint8Array | string;
+}
+
+export class RestBridge {
+  readonly #files: RepositoryFiles;
+  readonly #password = randomBytes(24).toString('hex');
+  readonly #failed = new AbortController();
+  readonly #server = createServer((request, response) => {
+    void this.#answer(request)
+      .catch((error: unknown): Reply => {
+        this.#failed.abort(asArchiveFault(error, `cannot access ${this.#files.url}`));
+        return { status: 403 };
+      })
+      .then(({ status, headers, body = '' }) =>
+        response.writeHead(status, { 'Content-Length': Buffer.byteLength(body), ...headers }).end(body),
+      );
+  });
+  /** Aborts with the store's first error. restic must then be stopped, because it would retry for 15 minutes. */
+  readonly failure: AbortSignal = this.#failed.signal;
+  sentBytes = 0;
+  /** Whether restic asked for a file that is missing or damaged. */
+  hasFoundDamage = false;
+
+  static async start(files: RepositoryFiles): Promise<RestBridge> {
+    const bridge = new RestBridge(files);
+    await once(bridge.#server.listen(0, '127.0.0.1'), 'listening');
+    return bridge;
+  }
+
+  private constructor(files: RepositoryFiles) {
+    this.#files = files;
+  }
+
+  /** The value for RESTIC_REPOSITORY. Its password keeps the host's other users out. */
+  get address(): string {
+    return `rest:http://windlass:${this.#password}@127.0.0.1:${(this.#server.address() as AddressInfo).port}/`;
+  }
+
+  close(): void {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+
+  async #answer(request: IncomingMessage): Promise<Reply> {
+    const { method, url = '', headers } = request;
+    if (!this.#isAuthorized(headers.authorization ?? '')) return { status: 401 };
+    if (method === 'POST' && url === '/?create=true') return { status: 200 };
+    const [, folder = '', id] = FOLDER_AND_ID.exec(url) ?? [];
+    if (folder === '' && url !== '/config') return { status: 400 };
+    if (folder !== '' && id === undefined) return method === 'GET' ? await this.#list(folder) : { status: 405 };
+    const path = id === undefined ? 'config' : toFilePath(folder, id);
+    switch (method) {
+      case 'HEAD': {
+        const sizeBytes = await this.#files.getSize(path);
+        return sizeBytes === null
+          ? { status: 404 }
+          : { status: 200, headers: { 'Content-Length': Math.max(sizeBytes, 0) } };
+      }
+      case 'GET':
+        return await this.#read(path, id, headers.range ?? '');
+      case 'POST':
+        return await this.#write(path, id, request);
+      case 'DELETE':
+        // Credentials that may not delete can still replicate. Their locks go stale and are removed by the next prune.
+        await this.#files.remove(path).catch(folder === 'locks/' ? ignoreCodes('ARCHIVE_DENIED') : undefined);
+        return { status: 200 };
+      default:
+        return { status: 405 };
+    }
+  }
+
+  #isAuthorized(header: string): boolean {
+    const [given, expected] = [Buffer.from(header), Buffer.from(`Basic ${btoa(`windlass:${this.#password}`)}`)];
+    return given.length === expected.length && timingSafeEqual(given, expected);
+  }
+
+  async #list(folder: string): Promise<Reply> {
+    const files = (await this.#files.list(folder)).filter(({ name }) => ID.test(name));
+    const body = JSON.stringify(files.map(({ name, sizeBytes }) => ({ name, size: sizeBytes })));
+    return { status: 200, headers: { 'Content-Type': LISTING_TYPE }, body };
+  }
+
+  async #read(path: string, id: string | undefined, range: string): Promise<Reply> {
+    const [, first = '0', last] = /^bytes=(\d{1,12})-(\d{1,12})?$/.exec(range) ?? [];
+    const fromByte = Number(first);
+    const length = last === undefined ? null : Number(last) - fromByte + 1;
+    if (length !== null && (length < 1 || length > MAX_FILE_BYTES)) return { status: 416 };
+    const body = await this.#files.read(path, fromByte, length ?? MAX_FILE_BYTES).catch((error: unknown) => {
+      if (!(error instanceof Fault && error.code === 'ARCHIVE_DAMAGED')) throw error;
+      // Zeros fail restic's own check, after which it can still salvage the other parts of a pack.
+      this.hasFoundDamage = true;
+      return Buffer.alloc(length ?? 1);
+    });
+    const isWholeFile = length === null && fromByte === 0;
+    const isDamaged =
+      body === null ||
+      (length !== null && body.length < length) ||
+      (isWholeFile && id !== undefined && hashFile(body) !== id);
+    // A lock may be released at any time.
+    if (isDamaged && !path.startsWith('locks/')) this.hasFoundDamage = true;
+    return body === null ? { status: 404 } : { status: isWholeFile ? 200 : 206, body };
+  }
+
+  async #write(path: string, id: string | undefined, request: IncomingMessage): Promise<Reply> {
+    // restic abandons its other uploads when one of its own steps fails. That is no error of the store.
+    const bytes = await readAtMost(request, MAX_FILE_BYTES).catch(() => null);
+    if (bytes === null || (id !== undefined && hashFile(bytes) !== id)) return { status: 400 };
+    await this.#files.write(path, bytes);
+    this.sentBytes += bytes.length;
+    return { status: 200 };
+  }
+}

@@ -1,0 +1,97 @@
+// Runs restic on the repository inside an archive store, and reports the store's own errors in place of restic's.
+import { Fault } from '../../core/fault.ts';
+import type { RepositoryFiles } from './repository-files.ts';
+import type { RestBridge } from './rest-bridge.ts';
+import { Restic, type ResticOptions } from './restic.ts';
+
+export type SessionOptions = Pick<ResticOptions, 'programs' | 'program' | 'cacheDirectory'> & {
+  readonly files: RepositoryFiles;
+};
+
+/** Each command waits for the store, which has its own deadlines and retries. */
+const CALL_TIMEOUT_MS = 30 * 60_000;
+
+export class StoreSession {
+  readonly files: RepositoryFiles;
+  readonly restic: Restic;
+  /** Sees what the store really has. */
+  readonly uncached: Restic;
+  /** Every command must get this signal, which also aborts when the store fails. */
+  readonly signal: AbortSignal;
+  readonly #bridge: RestBridge;
+
+  static async open(options: SessionOptions, signal: AbortSignal | undefined): Promise<StoreSession> {
+    const { RestBridge } = await import('./rest-bridge.ts');
+    const session = new StoreSession(options, await RestBridge.start(options.files), signal);
+    try {
+      await session.restic.checkVersion(signal);
+    } catch (error) {
+      session.close();
+      throw error;
+    }
+    return session;
+  }
+
+  static async use<T>(
+    options: SessionOptions,
+    signal: AbortSignal | undefined,
+    work: (session: StoreSession) => Promise<T>,
+  ): Promise<T> {
+    const session = await StoreSession.open(options, signal);
+    try {
+      return await work(session);
+    } catch (error) {
+      throw session.explain(error);
+    } finally {
+      session.close();
+    }
+  }
+
+  private constructor({ files, ...options }: SessionOptions, bridge: RestBridge, signal: AbortSignal | undefined) {
+    const settings = { ...options, repository: bridge.address, passwordFile: null, callMs: CALL_TIMEOUT_MS };
+    this.files = files;
+    this.restic = new Restic(settings);
+    this.uncached = new Restic({ ...settings, cacheDirectory: null });
+    this.signal = AbortSignal.any([bridge.failure, ...(signal ? [signal] : [])]);
+    this.#bridge = bridge;
+  }
+
+  get sentBytes(): number {
+    return this.#bridge.sentBytes;
+  }
+
+  get hasFoundDamage(): boolean {
+    return this.#bridge.hasFoundDamage;
+  }
+
+  /** Runs a command that takes a restic lock. If that fails, it removes the locks of dead processes and tries again. */
+  async runLocking(command: () => Promise<void>): Promise<void> {
+    try {
+      await command();
+    } catch (error) {
+      if (!(error instanceof Fault && error.code === 'REPOSITORY_LOCKED')) throw error;
+      await this.restic.unlock(this.signal);
+      await command();
+    }
+  }
+
+  /** Returns the error to throw for a failed command. */
+  explain(error: unknown): unknown {
+    const { failure, hasFoundDamage } = this.#bridge;
+    if (failure.aborted) return failure.reason;
+    if (!(error instanceof Fault) || !hasFoundDamage) return error;
+    if (error.code === 'REPOSITORY_REFUSED') return unusableRepositoryFault(this.files);
+    if (error.code !== 'ARCHIVE_FAILED') return error;
+    return new Fault('ARCHIVE_DAMAGED', `${this.files.url} has a missing or damaged file: ${error.message}`);
+  }
+
+  close(): void {
+    this.#bridge.close();
+  }
+}
+
+export const unusableRepositoryFault = ({ url }: RepositoryFiles): Fault =>
+  new Fault(
+    'ARCHIVE_DAMAGED',
+    `the restic repository ${url} has lost its key or its config; move that folder away, and replicate its archives again by their IDs`,
+  );
