@@ -1,9 +1,10 @@
 // Describes a rollback before it runs, with a digest by which a confirmation refers to what was shown.
 
 import type { StackDiff } from '../../core/diff/change.ts';
-import { Fault, ignoreFault } from '../../core/fault.ts';
+import { Fault } from '../../core/fault.ts';
 import { digestParts } from '../../core/render/content-digests.ts';
 import type { Hold } from '../../core/state/applied.ts';
+import type { CommitSummary } from '../../core/state/revision.ts';
 import type { OperationContext } from '../../operations/context.ts';
 import { previewRollback } from '../../operations/deploy/preview-rollback.ts';
 import type { HookPreview } from '../../operations/hooks/due-phases.ts';
@@ -14,7 +15,7 @@ import type { EvaluatedStack } from '../../operations/resolve/evaluated-stack.ts
 import { InvalidStack } from '../../operations/resolve/invalid-stack.ts';
 import { checkRevision } from '../../operations/source/check-revision.ts';
 import type { FleetSnapshot } from '../../operations/source/fleet-reader.ts';
-import type { CommitFacts } from '../../ports/source.ts';
+import { findLastChange, summarizeCommit } from '../../operations/source/last-change.ts';
 import type { StackInput } from '../call.ts';
 import { requireStack } from '../stacks/lookup.ts';
 
@@ -23,12 +24,12 @@ export interface RollbackInput extends StackInput {
   readonly to?: string | undefined;
 }
 
-export type RollbackCommit = Pick<CommitFacts, 'id' | 'subject' | 'author'>;
-
 export interface RollbackPlan extends StackInput {
-  /** The revision that the rollback leaves. */
-  readonly from: RollbackCommit;
-  readonly to: RollbackCommit;
+  /** The last change to the stack in the revision that the rollback leaves. */
+  readonly from: CommitSummary;
+  readonly to: CommitSummary;
+  /** The last change to the stack up to `to`, which may itself be about something else. */
+  readonly toChange: CommitSummary;
   /** True if `from` was never deployed successfully, so the target is the applied revision. */
   readonly isUndeployed: boolean;
   /** The rollback leaves newer images of the same names, which are skipped until the stack is resumed. */
@@ -57,17 +58,16 @@ export async function prepareRollback(ctx: OperationContext, { stack, to }: Roll
   if (evaluation.kind === 'refused') throw evaluation.fault;
   if (evaluation.kind === 'invalid') throw new InvalidStack(evaluation.diagnostics);
 
-  const describeCommit = async (commit: string): Promise<RollbackCommit> => {
-    // A force push may have removed the deployed commit.
-    const facts = await source.commit(commit).catch(ignoreFault);
-    return { id: commit, subject: facts?.subject ?? '', author: facts?.author ?? '' };
-  };
+  // A force push may have removed the deployed commit.
+  const orBare = (id: string, commit: CommitSummary | null) => commit ?? { id, subject: '', author: '', url: null };
+  const describeChange = async (id: string) => orBare(id, await findLastChange(ctx.deps, newest.fleet, stack, id));
   const target = evaluation.snapshot.revision.commit;
   const deployed = [store.attempt(stack)?.revision, isUndeployed ? undefined : store.applied(stack)?.revision];
   const plan = {
     stack,
-    from: await describeCommit(deployed.find((commit) => commit && commit !== target) ?? newest.revision.commit),
-    to: await describeCommit(target),
+    from: await describeChange(deployed.find((commit) => commit && commit !== target) ?? newest.revision.commit),
+    to: orBare(target, await summarizeCommit(ctx.deps, target)),
+    toChange: await describeChange(target),
     isUndeployed,
     replacesImages: hasImageUpdates(evaluation.images),
     diff: evaluation.diff,

@@ -24,16 +24,19 @@ export function describeActions(ui: Dashboard): void {
       };
       const subject = `Use the new relay ${MARKUP}`;
       await ui.sample.push({ [compose]: `${original}    healthcheck: ${JSON.stringify(check)}\n` }, subject);
+      await ui.sample.push({ 'README.md': 'The fleet\n' }, 'Add a README');
       try {
         const page = await ui.open(`/stacks/${names.mailer}`);
         const problem = page.getByRole('alert').filter({ hasText: 'Unhealthy' });
-        await problem.waitFor(SLOW);
+        await problem.getByText(`the relay refuses us ${MARKUP}`).first().waitFor(SLOW);
+        expect(await problem.textContent()).toContain(`${subject} by Sample`);
+        expect(await problem.textContent()).not.toContain('README');
         await ui.checkLayout(page, 'stack-failing');
 
         await findButton(page, 'Roll back').click();
         const dialog = page.getByRole('dialog');
         await dialog.getByText(subject).waitFor(SLOW);
-        await dialog.getByRole('deletion').getByText('the relay refuses us').waitFor();
+        await dialog.getByRole('list', { name: 'Changes' }).getByText('smtp', { exact: true }).waitFor();
         await ui.checkLayout(page, 'rollback-plan');
         await confirm(page, 'Roll back');
         await page.getByText(/^Rolled back to [0-9a-f]{7}$/).waitFor(SLOW);
@@ -43,6 +46,12 @@ export function describeActions(ui: Dashboard): void {
 
         await page.getByRole('link', { name: 'History', exact: true }).click();
         await page.getByRole('listitem').filter({ hasText: 'rollback' }).getByText('api:operator').first().waitFor();
+        await page
+          .getByRole('listitem')
+          .filter({ hasText: subject })
+          .getByText('the relay refuses us')
+          .first()
+          .waitFor();
         await ui.checkLayout(page, 'rolled-back');
       } finally {
         await ui.sample.push({ [compose]: original }, 'Return to the old relay');
@@ -72,6 +81,43 @@ export function describeActions(ui: Dashboard): void {
       await ui.checkLayout(page, 'phone-rollback-stale');
       await findButton(page, 'Show the new plan').click();
       await page.getByRole('dialog').getByText('Back to').waitFor(SLOW);
+    });
+
+    it('gives the exit code, the lack of memory, the restarts and a link to the commit', async () => {
+      const { proxy } = ui.sample.names;
+      const url = 'https://git.example.org/ops/fleet/commit/1234567';
+      const page = await ui.open(`/stacks/${proxy}`, {
+        theme: 'dark',
+        async prepare(target) {
+          await target.route('**/overview', async (route) => {
+            const json = await (await route.fetch()).json();
+            json.change.url = url;
+            json.problem = {
+              level: 'error',
+              reason: 'CrashLoop',
+              message: 'service proxy keeps restarting',
+              help: 'check the logs',
+              sinceMs: Date.now(),
+            };
+            await route.fulfill({ json });
+          });
+          await target.route('**/services', async (route) => {
+            const json = await (await route.fetch()).json();
+            const error = 'killed for running out of memory';
+            Object.assign(json.services[0].instances[0], {
+              state: 'restarting',
+              exitCode: 137,
+              restartCount: 14,
+              error,
+            });
+            await route.fulfill({ json });
+          });
+        },
+      });
+      const problem = page.getByRole('alert').filter({ hasText: 'CrashLoop' });
+      await problem.getByText('exit code 137, killed for running out of memory, restarted 14 times').waitFor();
+      expect(await problem.getByRole('link', { name: /^[0-9a-f]{7}$/ }).getAttribute('href')).toBe(url);
+      await ui.checkLayout(page, 'stack-crashing-dark');
     });
 
     it('restarts one service', async () => {

@@ -2,8 +2,8 @@
 import { Button } from '@mantine/core';
 import { History, Undo2 } from 'lucide-react';
 import { useState } from 'react';
+import type { RunSummary } from '../../../../src/app/stacks/history.ts';
 import { toHookRunId } from '../../../../src/core/hook/run-id.ts';
-import type { RunRecord } from '../../../../src/core/status/event.ts';
 import { stackPath } from '../../api/client.ts';
 import { useApi, useIsOperator } from '../../api/queries.ts';
 import { Panel } from '../../components/page.tsx';
@@ -11,6 +11,7 @@ import { RelativeTime } from '../../components/relative-time.tsx';
 import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
+import { Commit, HealthCheckOutput } from './cause.tsx';
 import { CommitId, describeOutcome, formatDuration, OutcomeBadge } from './parts.tsx';
 import { POLL_MS, type TabProps } from './queries.ts';
 
@@ -21,12 +22,12 @@ const ALL = 200;
 export function HistoryTab({ stack, status, actions }: TabProps) {
   const isOperator = useIsOperator();
   const [limit, setLimit] = useState(FIRST_PAGE);
-  const query = useApi<readonly RunRecord[]>(stackPath(stack, 'history'), {
+  const query = useApi<readonly RunSummary[]>(stackPath(stack, 'history'), {
     params: { limit },
     live: stack,
     pollMs: POLL_MS,
   });
-  const canReturnTo = ({ operation, outcome, revision }: RunRecord): boolean =>
+  const canReturnTo = ({ operation, outcome, revision }: RunSummary): boolean =>
     isOperator && operation === 'deploy' && outcome === 'succeeded' && revision !== status.applied?.revision;
   return (
     <QueryView query={query}>
@@ -60,7 +61,7 @@ export function HistoryTab({ stack, status, actions }: TabProps) {
   );
 }
 
-function Run({ run, onRollBack }: { readonly run: RunRecord; readonly onRollBack: (() => void) | undefined }) {
+function Run({ run, onRollBack }: { readonly run: RunSummary; readonly onRollBack: (() => void) | undefined }) {
   const { stack, operation, trigger, revision, startedAtMs, endedAtMs, outcome, message, changes, hooks = [] } = run;
   return (
     <li>
@@ -70,18 +71,24 @@ function Run({ run, onRollBack }: { readonly run: RunRecord; readonly onRollBack
       <div className="history-run">
         <div className="history-title">
           <b>{operation}</b>
-          {revision && <CommitId id={revision} />}
+          {revision && revision !== run.commit?.id && <CommitId id={revision} />}
           <span className="dimmed grow">trigger: {trigger}</span>
           <span className="dimmed">
             <RelativeTime ms={startedAtMs} />
             {endedAtMs > 0 && `, took ${formatDuration(endedAtMs - startedAtMs)}`}
           </span>
         </div>
+        {run.commit && (
+          <div>
+            <Commit commit={run.commit} />
+          </div>
+        )}
         {message && (
           <div className="toned" data-tone={outcome === 'failed' ? 'bad' : undefined}>
             {message}
           </div>
         )}
+        {run.healthCheck && <HealthCheckOutput text={run.healthCheck} />}
         {changes.length > 0 && (
           <ul className="plain-list dimmed">
             {[...new Set(changes)].map((change) => (

@@ -2,10 +2,11 @@
 import { Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { useId } from 'react';
-import type { RollbackCommit, RollbackPlan } from '../../../../src/app/deployments/rollback-plan.ts';
+import type { RollbackPlan } from '../../../../src/app/deployments/rollback-plan.ts';
 import { getJson, stackPath } from '../../api/client.ts';
 import { Banner } from '../../components/banner.tsx';
 import { ErrorState, LoadingState } from '../../components/states.tsx';
+import { Commit } from './cause.tsx';
 import { Changes, DueHooks } from './changes.tsx';
 import { Dialog } from './dialog.tsx';
 import { CommitId } from './parts.tsx';
@@ -44,23 +45,22 @@ export function RollbackDialog({ stack, to, actions: { propose, run } }: Props) 
   );
 }
 
-const Commit = ({ id, subject, author }: RollbackCommit) => (
-  <>
-    <CommitId id={id} /> <bdi>{subject}</bdi> {author && <span className="dimmed">· {author}</span>}
-  </>
-);
-
-function Plan({ from, to, isUndeployed, replacesImages, diff, hooks, hold }: RollbackPlan) {
+function Plan({ from, to, toChange, isUndeployed, replacesImages, diff, hooks, hold }: RollbackPlan) {
   return (
     <>
       <dl className="field-list">
         <dt>From</dt>
         <dd>
-          <Commit {...from} /> {isUndeployed && <span className="dimmed">· never deployed successfully</span>}
+          <Commit commit={from} /> {isUndeployed && <span className="dimmed">· never deployed successfully</span>}
         </dd>
         <dt>Back to</dt>
         <dd>
-          <Commit {...to} />
+          <Commit commit={toChange} />{' '}
+          {toChange.id !== to.id && (
+            <span className="dimmed">
+              · as of <CommitId id={to.id} />
+            </span>
+          )}
         </dd>
       </dl>
       {hold && (

@@ -16,6 +16,7 @@ import { EmptyState, QueryView } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import type { Appearance } from '../../status/stack-status.ts';
+import { formatRestarts, HealthCheckOutput } from './cause.tsx';
 import { type TabProps, useServices } from './queries.ts';
 
 /** Each measurement occupies the engine for a second or two. */
@@ -107,6 +108,11 @@ function ServiceCard({
               <li key={instance.id}>
                 <span className="mono grow">{instance.name}</span>
                 {instance.swarmNode && <span className="dimmed">on {instance.swarmNode}</span>}
+                {instance.restartCount > 0 && (
+                  <span className="toned" data-tone="warn">
+                    {formatRestarts(instance.restartCount)}
+                  </span>
+                )}
                 {instance.createdAtMs !== null && (
                   <span className="dimmed">
                     created <RelativeTime ms={instance.createdAtMs} />
@@ -126,6 +132,7 @@ function ServiceCard({
                     {instance.error}
                   </span>
                 )}
+                {instance.healthCheck && <HealthCheckOutput text={instance.healthCheck} />}
               </li>
             );
           })}
@@ -152,7 +159,7 @@ function ServiceCard({
 }
 
 export function ServicesTab({ stack, status: { conditions }, actions }: TabProps) {
-  const usage = useApi<readonly InstanceUsage[]>(stackPath(stack, 'usage'), { live: stack, pollMs: USAGE_POLL_MS });
+  const usage = useApi<readonly InstanceUsage[]>(stackPath(stack, 'usage'), { pollMs: USAGE_POLL_MS });
   return (
     <Stack gap="md">
       <QueryView query={useServices(stack)}>

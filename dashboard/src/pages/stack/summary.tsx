@@ -13,6 +13,7 @@ import { ErrorState } from '../../components/states.tsx';
 import { StatusBadge } from '../../components/status-badge.tsx';
 import { stackHref } from '../../frame/location.ts';
 import { describeStack, findCondition, HEALTH, SYNC } from '../../status/stack-status.ts';
+import { Cause, CommitTitle, formatAuthor } from './cause.tsx';
 import { CommitId, describeOutcome } from './parts.tsx';
 import { useHookRuns, useOverview } from './queries.ts';
 import type { Actions } from './use-actions.ts';
@@ -41,7 +42,15 @@ const BannerLink = ({ href, children }: { readonly href: string; readonly childr
   </Button>
 );
 
-function ProblemBanner({ stack, problem }: { readonly stack: string; readonly problem: StackProblem }) {
+function ProblemBanner({
+  stack,
+  problem,
+  children,
+}: {
+  readonly stack: string;
+  readonly problem: StackProblem;
+  readonly children: ReactNode;
+}) {
   const { level, reason, message, help, sinceMs, isRetrying } = problem;
   const tab = DETAIL_TABS[reason];
   return (
@@ -56,6 +65,7 @@ function ProblemBanner({ stack, problem }: { readonly stack: string; readonly pr
           (<RelativeTime ms={sinceMs} />)
         </span>
       </div>
+      {children}
       <div className="next-step">
         <b>Next step:</b> <Message text={help} />
       </div>
@@ -101,7 +111,7 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
   const { name: stack, node, applied, lastRun, holds, backup, conditions } = status;
   const overview = useOverview(stack);
   const problem = overview.data?.problem;
-  const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.commit : null;
+  const commit = overview.data?.commit?.id === applied?.revision ? overview.data?.change : null;
   const runningHook = useHookRuns(stack).data?.find(({ outcome }) => outcome === 'running');
   const state = describeStack({ conditions, revision: applied?.revision ?? null });
   const target = findCondition({ conditions }, 'Ready')?.revision;
@@ -111,7 +121,11 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
   return (
     <>
       {overview.error && !overview.data && <ErrorState error={overview.error} onRetry={overview.refetch} />}
-      {problem && <ProblemBanner stack={stack} problem={problem} />}
+      {problem && overview.data && (
+        <ProblemBanner stack={stack} problem={problem}>
+          <Cause status={status} overview={overview.data} />
+        </ProblemBanner>
+      )}
       {!overview.isPending &&
         otherHolds.map(({ kind, service, reason }) => (
           <Banner
@@ -198,18 +212,18 @@ export function StackSummary({ status, actions }: { readonly status: StackStatus
           note={
             applied && (
               <>
-                {commit && `${commit.author} · `}deployed <RelativeTime ms={applied.atMs} />
+                {commit && `${formatAuthor(commit.author)} · `}deployed <RelativeTime ms={applied.atMs} />
+                {commit && commit.id !== applied.revision && (
+                  <>
+                    {' '}
+                    with <CommitId id={applied.revision} />
+                  </>
+                )}
               </>
             )
           }
         >
-          {applied ? (
-            <>
-              <CommitId id={applied.revision} /> <bdi>{commit?.subject}</bdi>
-            </>
-          ) : (
-            'Never deployed'
-          )}
+          {commit ? <CommitTitle commit={commit} /> : applied ? <CommitId id={applied.revision} /> : 'Never deployed'}
         </Fact>
       </Paper>
     </>

@@ -1,0 +1,115 @@
+// Why a stack fails: what last changed it, and what its containers and their health checks report.
+import { Anchor } from '@mantine/core';
+import type { StackStatus } from '../../../../src/app/stacks/details.ts';
+import type { StackOverview } from '../../../../src/app/stacks/overview.ts';
+import type { ServiceInstance } from '../../../../src/app/stacks/services.ts';
+import { plural } from '../../../../src/core/plural.ts';
+import type { CommitSummary } from '../../../../src/core/state/revision.ts';
+import type { Reason } from '../../../../src/core/status/condition.ts';
+import { findCondition } from '../../status/stack-status.ts';
+import { cleanLogLine } from './log-text.ts';
+import { CommitId } from './parts.tsx';
+import { useServices } from './queries.ts';
+
+/** Other problems, such as an engine that is down, say nothing about the deployed version. */
+const SERVICE_FAILURES: readonly Reason[] = ['Unhealthy', 'CrashLoop', 'OneShotFailed', 'SettleTimeout'];
+/** The Services tab lists all of them. */
+const MAX_FAILING_INSTANCES = 3;
+
+export const formatAuthor = (author: string): string => author.replace(/\s*<[^<>]*>$/, '');
+
+export function CommitTitle({ commit: { id, subject, url } }: { readonly commit: CommitSummary }) {
+  return (
+    <>
+      {url && /^https?:/.test(url) ? (
+        <Anchor inherit href={url} target="_blank" rel="noreferrer" underline="always" className="commit-link">
+          <CommitId id={id} />
+        </Anchor>
+      ) : (
+        <CommitId id={id} />
+      )}{' '}
+      <bdi>{subject}</bdi>
+    </>
+  );
+}
+
+export function Commit({ commit }: { readonly commit: CommitSummary }) {
+  return (
+    <>
+      <CommitTitle commit={commit} />{' '}
+      {commit.author && (
+        <span className="dimmed" title={commit.author}>
+          by <bdi>{formatAuthor(commit.author)}</bdi>
+        </span>
+      )}
+    </>
+  );
+}
+
+export function HealthCheckOutput({ text }: { readonly text: string }) {
+  return (
+    <dl className="diff whole-row health-output">
+      <dt>Health check output</dt>
+      <dd>{text.split('\n').map(cleanLogLine).join('\n')}</dd>
+    </dl>
+  );
+}
+
+export const formatRestarts = (count: number): string => `restarted ${plural(count, 'time')}`;
+
+function listSymptoms({ state, health, exitCode, error }: ServiceInstance): readonly string[] {
+  const hasExited = state !== 'running' && exitCode !== null && exitCode !== 0;
+  return [
+    health === 'unhealthy' && state === 'running' && 'unhealthy',
+    hasExited && `exit code ${exitCode}`,
+    error,
+  ].filter((symptom) => typeof symptom === 'string');
+}
+
+export function Cause({ status, overview }: { readonly status: StackStatus; readonly overview: StackOverview }) {
+  const { change, pendingChange, imageChanges, problem } = overview;
+  const instances = useServices(status.name).data?.services.flatMap((service) => service.instances) ?? [];
+  const healthy = findCondition({ conditions: status.conditions }, 'Healthy');
+  const isFailing = [problem, healthy].some((found) => found && SERVICE_FAILURES.includes(found.reason));
+  const failing = instances
+    .filter((instance) => isFailing && (listSymptoms(instance).length > 0 || instance.restartCount > 0))
+    .slice(0, MAX_FAILING_INSTANCES);
+  // A deploy that has changed no container did not bring the failing one.
+  const deployed = isFailing && !(pendingChange && status.attempt?.touched) ? change : null;
+  const healthCheck =
+    failing.find((instance) => instance.healthCheck)?.healthCheck ?? (isFailing && status.lastRun?.healthCheck);
+  if (!pendingChange && !deployed && failing.length === 0) return null;
+  return (
+    <div className="cause">
+      <dl className="field-list">
+        {pendingChange && (
+          <div>
+            <dt>{problem?.reason === 'RolledBack' ? 'Rolled back' : 'New change'}</dt>
+            <dd>
+              <Commit commit={pendingChange} />
+            </dd>
+          </div>
+        )}
+        {deployed && (
+          <div>
+            <dt>{imageChanges.length > 0 ? 'New image' : 'Deployed change'}</dt>
+            <dd>{imageChanges.length > 0 ? imageChanges.join('\n') : <Commit commit={deployed} />}</dd>
+          </div>
+        )}
+        {failing.map((instance) => (
+          <div key={instance.id}>
+            <dt>Container</dt>
+            <dd>
+              <span className="mono">{instance.name}</span>:{' '}
+              {[
+                ...listSymptoms(instance),
+                ...(instance.restartCount > 0 ? [formatRestarts(instance.restartCount)] : []),
+              ].join(', ')}
+            </dd>
+          </div>
+        ))}
+      </dl>
+      {healthCheck && <HealthCheckOutput text={healthCheck} />}
+    </div>
+  );
+}
