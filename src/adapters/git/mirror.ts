@@ -1,6 +1,6 @@
 // Creates the bare mirror repository, records which processes use it and cleans up after those that crashed.
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import type { Clock } from '../../ports/clock.ts';
 import { getProcessIdentity, isAlive, ownIdentity, type ProcessIdentity, parseIdentity } from '../process/identity.ts';
 import { signalGroup } from '../process/process-group.ts';
@@ -34,6 +34,7 @@ export class Mirror {
   readonly dir: string;
   readonly #clock: Clock;
   readonly #ownerPath: string;
+  #drafts = 0;
 
   constructor(dir: string, clock: Clock) {
     this.dir = dir;
@@ -137,8 +138,11 @@ export class Mirror {
     await writeFile(path, lines.join('\n'), 'latin1');
   }
 
+  /** Another process would take a half-written file for that of a crashed owner, so it is written elsewhere first. */
   async #writeOwnerFile(child: ProcessIdentity | null): Promise<void> {
-    await writeFile(this.#ownerPath, JSON.stringify({ self: ownIdentity, child }), { mode: 0o600 });
+    const draft = join(this.dir, `${basename(this.#ownerPath)}.${this.#drafts++}.draft`);
+    await writeFile(draft, JSON.stringify({ self: ownIdentity, child }), { mode: 0o600 });
+    await rename(draft, this.#ownerPath);
   }
 
   /** Kills the orphaned fetches of crashed processes. Returns true if no other running process uses the mirror. */
